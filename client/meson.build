@@ -135,6 +135,7 @@ install_headers(
   'weir/request.h',
   'weir/retention.h',
   'weir/subscribe.h',
+  'weir/timers.h',
   'weir/transaction.h',
   'weir/values.h',
   subdir: 'weir',

@@ -188,10 +188,14 @@ void result_fill(struct asked *asked)
                      asked->reply.removed.unreached);
         asked->removed.id = (struct weir_id){.counter = asked->reply.removed.id.counter,
                                              .actor = asked->reply.removed.id.actor};
+        asked->removed.timers = asked->reply.removed.timers;
         break;
     case WEIR_RESULT_RETENTION:
         fill_removed(asked, &asked->reply.retention.count, asked->reply.retention.text,
                      asked->reply.retention.rows);
+        break;
+    case WEIR_RESULT_TIMERS:
+        asked->rest = asked->reply.timers.rows;
         break;
     case WEIR_RESULT_EVENTS:
         events_init(&asked->walk, asked->reply.events, false, &asked->scratch, NULL);

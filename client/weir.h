@@ -15,6 +15,7 @@
 //   weir/attach.h      weir_attach, weir_ack: durable subscriptions, and requests about them
 //   weir/request.h     weir_get, weir_last, weir_status, weir_cluster, and other questions
 //   weir/access.h      weir_access: tokens and their rights
+//   weir/timers.h      weir_timers_list, weir_timers_cancel: events that appear later
 //   weir/retention.h   weir_remove, weir_retention: removing events
 //   weir/follower.h    weir_followers_show: the state of workers, links, backups and others
 //   weir/notice.h      weir_next: what has happened
@@ -52,5 +53,6 @@
 #include "weir/request.h"
 #include "weir/retention.h"
 #include "weir/subscribe.h"
+#include "weir/timers.h"
 #include "weir/transaction.h"
 #include "weir/values.h"

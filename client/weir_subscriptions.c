@@ -118,14 +118,14 @@ static int read_tuning(const struct weir_tuning *from, struct tuning *tuning, st
     const struct {
         uint32_t value;
         uint32_t zero; // the value that stands for 0
-    } options[TUNING_OPTIONS] = {
+    } options[TUNING_FIRST_OPTIONS] = {
         [TUNING_CONCURRENCY] = {read.concurrency},
         [TUNING_ATTEMPTS] = {read.attempts, WEIR_ATTEMPTS_FOR_EVER},
         [TUNING_ACK_WAIT] = {read.ack_wait_ms},
         [TUNING_RETRY_DELAY] = {read.retry_delay_ms, WEIR_NO_RETRY_DELAY},
         [TUNING_RETRY_DELAY_MAX] = {read.retry_delay_max_ms},
     };
-    for (unsigned i = 0; i < TUNING_OPTIONS; i++) {
+    for (unsigned i = 0; i < TUNING_FIRST_OPTIONS; i++) {
         if (options[i].value != 0) {
             tuning_set(tuning, i, options[i].value == options[i].zero ? 0 : options[i].value);
         }

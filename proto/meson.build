@@ -73,6 +73,7 @@ model_sources = files(
   'model/subscription_fold.c',
   'model/subscription_row.c',
   'model/tuning.c',
+  'model/timer.c',
   'model/token.c',
   'model/transaction.c',
   'model/trimmed.c',
@@ -91,6 +92,7 @@ wire_sources = files(
   'wire/envelope.c',
   'wire/lease_requests.c',
   'wire/removal_requests.c',
+  'wire/filter_fields.c',
   'wire/frame.c',
   'wire/numbered_fields.c',
   'wire/pack.c',
@@ -102,6 +104,7 @@ wire_sources = files(
   'wire/report_skips.c',
   'wire/request_decode.c',
   'wire/request_encode.c',
+  'wire/timers_request.c',
   'wire/unpack.c',
 )
 wire_library = static_library(

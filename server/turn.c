@@ -207,6 +207,8 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_ROWS:
         cluster_rows_read(service->cluster, read);
         break;
+    case READ_OF_TIMERS:
+        break;
     }
 }
 

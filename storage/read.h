@@ -16,6 +16,7 @@ struct expired;
 struct latest;
 struct row_lookup;
 struct store_port;
+struct timers_query;
 struct waypoint;
 
 // Each kind is described at the struct with its name.
@@ -142,8 +143,9 @@ struct read_namespaces {
 // damaged or the index cannot be written, the read fails: it never answers "no row" instead. After
 // a success, the view's `hides_by` includes the removals of every slot that the answers know.
 struct read_rows {
-    struct row_lookup *lookups; // the submitter's array, which also takes the answers
-    uint32_t lookups_count;     // may be 0
+    struct row_lookup *lookups;  // the submitter's array, which also takes the answers
+    uint32_t lookups_count;      // may be 0
+    struct timers_query *timers; // the submitter's (timers_query.h); may be NULL
     uint64_t ordinal_min;
     uint64_t ordinal; // result
 };

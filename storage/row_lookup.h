@@ -10,6 +10,9 @@ enum row_kind {
     ROW_NUMBER,    // the event with `number`; if it was given up as lost, the next numbered event
     ROW_PRODUCER,  // the newest request of a producer or key in the namespace
     ROW_FROM_TIME, // the first numbered event that is not before `from` (event_number_compare)
+    // The timer whose id is in `producer` (event_id_encode_key), if its target is `name`, and it
+    // waits or is cancelled. `row.id` is its id, and `row.time_ms` its due time.
+    ROW_TIMER,
 };
 
 // An older sequence is found if the producer has stored at most so many requests since.
@@ -79,6 +82,7 @@ struct row_lookup {
     bool is_known; // VERSION: the namespace has events; without a row, they are all plain
     // PRODUCER: `row` has this epoch and a higher sequence, and `older` is the request asked about.
     bool has_older;
+    bool is_cancelled;       // TIMER
     bool is_absent_stale;    // the index has not reached `absent_version`
     struct event_id trim_id; // VERSION: the removal that `trimmed` is from, or the none id
     uint64_t trim_serial;    // its serial

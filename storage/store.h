@@ -436,6 +436,12 @@ size_t store_removals_pending(struct store *store);
 // As hole_marks_serial. Any thread.
 uint64_t store_holes_serial(struct store *store, struct bytes name);
 
+// Returns a serial that no removal of this target's timers exceeds. Any thread.
+uint64_t store_timer_removals_serial(struct store *store, struct bytes target);
+
+// Whether the log holds records of timers, or has held any since the start. Any thread.
+bool store_has_timers(struct store *store);
+
 // Sets the time, in ms since 1970, by which the sweep judges the age of stubs. 0 means that the
 // time is not known, as after a start. The sweep then drops no stub.
 void store_set_keeper_time(struct store *store, uint64_t now_ms);

@@ -63,7 +63,7 @@ int core_new(const struct core_config *config, struct instant now, struct core *
                   .client_name = bytes_of_text(config->name ? config->name : "libweir"),
                   .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                               FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
-                              FEATURE_SAFE_POINTS | FEATURE_LAST_ID |
+                              FEATURE_SAFE_POINTS | FEATURE_LAST_ID | FEATURE_QUEUES |
                               (config->continues_on_gone ? FEATURE_GONE : 0),
                   .token = config->token},
     };
@@ -226,6 +226,11 @@ enum error_detail core_detail(const struct core *core)
 bool core_has_transactions(const struct core *core)
 {
     return (core->features & FEATURE_TRANSACTIONS) != 0;
+}
+
+bool core_has_queues(const struct core *core)
+{
+    return (core->features & FEATURE_QUEUES) != 0;
 }
 
 bool core_reads_last_id(const struct core *core)

@@ -107,6 +107,9 @@ uint64_t core_data_bytes_max(const struct core *core);
 bool core_has_transactions(const struct core *core);
 bool core_has_safe_points(const struct core *core);
 
+// Whether the node knows timers, parking at once, pauses, rate limits and "any of".
+bool core_has_queues(const struct core *core);
+
 // Whether a produce may have a last id. Older nodes refuse a transaction that has one.
 bool core_reads_last_id(const struct core *core);
 

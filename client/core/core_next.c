@@ -134,6 +134,7 @@ static bool fits(const struct client_subscription *subscription, uint32_t kind)
     case REPLY_TAKEN:
     case REPLY_SETTLED:
     case REPLY_PENDING:
+    case REPLY_TIMERS:
         break;
     }
     return false;

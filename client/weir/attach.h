@@ -38,6 +38,7 @@ enum weir_key {
 
 #define WEIR_ATTEMPTS_FOR_EVER UINT32_MAX
 #define WEIR_NO_RETRY_DELAY UINT32_MAX
+#define WEIR_NO_RATE UINT32_MAX
 
 // The settings of a durable subscription. weir_subscriptions_set can change some of them later.
 struct weir_definition {
@@ -73,6 +74,8 @@ struct weir_definition {
     // WEIR_NO_RETRY_DELAY: none. Both members need nodes that are newer than 1.0.0.
     uint32_t retry_delay_ms;
     uint32_t retry_delay_max_ms; // 0: 5 minutes, or retry_delay_ms if that is longer
+    const struct weir_attribute *any_attributes; // as for weir_subscribe; they need format 4
+    size_t any_attributes_count;
 };
 
 enum weir_ack_mode {
@@ -115,7 +118,7 @@ struct weir_id_range {
     uint64_t last;
 };
 
-// The result of one request with acknowledgements, or of a weir_nack.
+// The result of one request with acknowledgements, or of a weir_nack or weir_park.
 struct weir_acked {
     bool is_nack;
     bool is_repeated; // it was sent before, over a connection that was lost or moved: anything
@@ -198,6 +201,12 @@ WEIR_API int weir_ack_up_to(struct weir *weir, uint64_t attachment,
 WEIR_API int weir_nack(struct weir *weir, uint64_t attachment, struct weir_id id, uint32_t delay_ms,
                        const char *reason) WEIR_MUST_CHECK;
 
+// Gives an event up: it is parked at once with this reason, whatever attempts it has left.
+// Otherwise like weir_nack. The cluster needs format 4. If it has not, WEIR_NOTICE_ACKED reports
+// WEIR_ERR_UNSUPPORTED, and the event stays in flight until it is refused or its ack wait ends.
+WEIR_API int weir_park(struct weir *weir, uint64_t attachment, struct weir_id id,
+                       const char *reason) WEIR_MUST_CHECK;
+
 // How many acknowledgements and refusals have not been answered yet, counted in events.
 WEIR_API uint64_t weir_acks_pending(const struct weir *weir, uint64_t attachment);
 
@@ -231,6 +240,8 @@ WEIR_API int weir_subscriptions_reset(struct weir *weir, const char *name,
                                       const struct weir_request_options *options,
                                       uint64_t *ticket_out) WEIR_MUST_CHECK;
 
+enum weir_pause { WEIR_PAUSE = 1, WEIR_RESUME = 2 };
+
 // New values, as in struct weir_definition. A member that is 0 stays as it is.
 struct weir_tuning {
     size_t size;
@@ -240,6 +251,12 @@ struct weir_tuning {
     uint32_t retry_delay_ms;
     uint32_t retry_delay_max_ms;
     uint32_t reserved; // 0
+    // These need a cluster of format 4: otherwise the result is WEIR_ERR_UNSUPPORTED.
+    uint32_t pause;          // enum weir_pause. While it is paused, its programs get no events
+    uint32_t rate_events;    // deliveries in each period, evenly spaced: 1 to 1,000,000, or
+                             // WEIR_NO_RATE
+    uint32_t rate_period_ms; // with a rate: at most a day; 0: 1 s
+    uint32_t reserved_2;     // 0
 };
 
 // Changes a subscription in place: its position, its consumers and the attempts of its events stay.
@@ -332,6 +349,9 @@ struct weir_subscription_row {
     bool is_at_open_limit;        // it has 65,536 unfinished events, and delivers no further ones
     bool is_delayed_known;        // false for an idle one in a list, and from nodes up to 1.1.0
     uint64_t delayed;             // events that wait for the end of a retry delay
+    bool is_paused;
+    uint32_t rate_events; // deliveries in each period; 0: no limit
+    uint32_t rate_period_ms;
 };
 
 // SUBSCRIPTIONS: takes the next row of a result, like weir_result_event.

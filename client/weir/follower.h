@@ -24,8 +24,8 @@ extern "C" {
 // Later versions may add kinds and states.
 struct weir_follower {
     struct weir_bytes name;
-    struct weir_bytes kind;   // worker, link, incoming, archive, backup or processor
-    struct weir_bytes state;  // stuck, silent, failing, behind, partial, unknown, away or ok
+    struct weir_bytes kind;  // worker, link, incoming, archive, backup or processor
+    struct weir_bytes state; // stuck, silent, failing, behind, partial, unknown, away, paused or ok
     struct weir_bytes reason; // empty unless it is stuck, failing or partial
     uint64_t lag_events;      // these four may be WEIR_FOLLOWER_UNKNOWN
     uint64_t lag_ms;

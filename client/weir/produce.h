@@ -95,6 +95,8 @@ struct weir_produced {
     bool is_mixed;
 
     enum weir_detail detail; // of `err`
+
+    uint64_t due_ms; // of a timer, whose id is `first`; UTC. 0 for other events, and in a repeat
 };
 
 typedef void weir_on_produced(struct weir *weir, const struct weir_produced *produced);
@@ -136,6 +138,13 @@ struct weir_produce_options {
     // stored, or else with WEIR_ERR_TIMEOUT; so do the unfinished produces with conditions after
     // it. A node that has not answered by then is left.
     uint32_t timeout_ms;
+
+    // With one of these, each event becomes a timer (timers.h), and appears when that is due. The
+    // rules for conditions apply, with at most 61 attributes, no `producer`, and no other `expect`
+    // than WEIR_EXPECT_ANY. A time in the past, such as 1, fires at once. Ten years ahead is the
+    // limit.
+    uint64_t due_ms; // UTC
+    uint64_t delay_ms;
 };
 
 // Gives a client of weir_new the random bytes from which it makes keys, for example from

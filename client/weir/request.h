@@ -144,6 +144,7 @@ enum weir_result_kind {
     WEIR_RESULT_VERSION = 10,
     WEIR_RESULT_REMOVED = 11,   // weir_result_unreached
     WEIR_RESULT_RETENTION = 12, // weir_result_policy
+    WEIR_RESULT_TIMERS = 13,    // weir_result_timer
 };
 
 struct weir_node_status {

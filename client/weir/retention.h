@@ -87,6 +87,7 @@ struct weir_removed {
     bool is_at_least;       // the node stopped counting early
     struct weir_bytes text; // a remark for people; may be empty
     struct weir_id id;      // for weir_await_erasure; zeros for a dry run, a policy or an old node
+    uint64_t timers;        // waiting timers of the namespace, which go with it
 };
 
 // REMOVED: takes the actor of the next member that the node did not reach. That member serves the

@@ -83,6 +83,10 @@ struct weir_subscribe_options {
     // such marks. Not with `is_latest`. A node that takes over between two safe points must get the
     // events that were handed out within 20 s, or the subscription ends with WEIR_ERR_TIMEOUT.
     uint64_t safe_point_events;
+    // For each key among these, an event must have one of its values. They count towards the 16
+    // `attributes`. Nodes up to 1.1.0 end the subscription with WEIR_ERR_UNSUPPORTED.
+    const struct weir_attribute *any_attributes;
+    size_t any_attributes_count;
 };
 
 // Events of these names, up to this cursor, were removed or lost.

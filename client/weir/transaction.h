@@ -19,6 +19,7 @@ enum weir_part_kind {
     WEIR_PART_CHECK = 1,       // `name` must meet `expect`; needs the right to produce or consume
     WEIR_PART_TRIM_KEEP = 2,   // keeps the newest `number` numbered events of `name`
     WEIR_PART_TRIM_BEFORE = 3, // removes the events of `name` whose numbers are below `number`
+    WEIR_PART_CANCEL = 4, // cancels `timer`, whose target is `name`; never fails the transaction
 };
 
 // `size` is that of the struct, and the same for all elements of an array. The members that the
@@ -32,15 +33,19 @@ struct weir_part {
     const struct weir_draft *drafts;
     size_t drafts_count;
     uint64_t number; // for trims
+    // An append with one of these two sets timers, as struct weir_produce_options describes.
+    uint64_t due_ms;
+    uint64_t delay_ms;
+    struct weir_id timer; // for WEIR_PART_CANCEL
 };
 
 // The effect of a part. The members that do not apply are zero. This struct never grows.
 struct weir_part_result {
     struct weir_id first; // of its first event; the counters of the others follow on
     uint64_t count;       // of its events
-    uint64_t number;      // of its first event
+    uint64_t number;      // of its first event; timers: their due time, in ms since 1970
     uint64_t version;     // numbered appends and checks: of the namespace, after the part
-    uint64_t removed;     // trims: how many events
+    uint64_t removed;     // trims: how many events; a cancel: 1 if the timer never fires
 };
 
 // Sends 1 to WEIR_PARTS_MAX parts, with at most 65,536 events and 14 MiB, as one transaction. Of

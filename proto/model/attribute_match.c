@@ -60,3 +60,12 @@ bool attribute_matches_all(const struct attribute_match *matches, uint32_t count
     }
     return true;
 }
+
+uint32_t attribute_matches_count_any(const struct attribute_match *matches, uint32_t count)
+{
+    uint32_t any_count = 0;
+    for (uint32_t i = 0; i < count; i++) {
+        any_count += matches[i].is_any;
+    }
+    return any_count;
+}

@@ -6,6 +6,7 @@
 struct attribute_match {
     struct bytes name;
     struct bytes value; // one attribute of that name has exactly this value
+    bool is_any;        // the matches with this flag and one name are alternatives
 };
 
 enum { ATTRIBUTE_MATCHES_MAX = 16, ATTRIBUTE_NAME_BYTES_MAX = 255 };
@@ -15,6 +16,14 @@ enum { ATTRIBUTE_MATCHES_MAX = 16, ATTRIBUTE_NAME_BYTES_MAX = 255 };
 int attribute_matches_check(const struct attribute_match *matches, uint32_t count,
                             struct reason *reason) MUST_CHECK;
 
-// Whether all of them match an event's attributes, as encoded (struct event).
+// Whether an event's encoded attributes meet each plain match, and one alternative of each name.
 bool attribute_matches_all(const struct attribute_match *matches, uint32_t count,
                            struct bytes attributes);
+
+// Returns how many of the matches are alternatives.
+uint32_t attribute_matches_count_any(const struct attribute_match *matches, uint32_t count);
+
+// Whether two plain matches ask for different values of one name, which few events have. The
+// warning is one line of ASCII, and recommends `any_option`.
+bool attribute_matches_conflict(const struct attribute_match *matches, uint32_t count,
+                                const char *any_option, struct reason *warning);

@@ -16,7 +16,7 @@ struct filter_entry {
 };
 
 struct filter_conditions {
-    const struct attribute_match *attributes; // all must match
+    const struct attribute_match *attributes; // see attribute_matches_all
     uint32_t attributes_count;
     uint64_t timestamp_min_ms; // events before it do not match; 0: no bound
     uint64_t number_min; // only numbered events match, from this number on; 0: no such condition
@@ -44,7 +44,8 @@ bool filter_matches(const struct filter *filter, struct bytes name);
 // Whether the event meets the conditions, except for the time. Its name is not matched.
 bool filter_accepts(const struct filter *filter, const struct event *event);
 
-// Returns the attributes that every matching event has. They live as long as the filter.
+// Returns the attributes that every matching event has, so none of the alternatives. They live as
+// long as the filter.
 const struct attribute_match *filter_attributes(const struct filter *filter, uint32_t *count_out);
 
 // Whether every name (but the system's) matches.

@@ -101,6 +101,7 @@ struct follower_row {
     uint32_t report_every_ms;
     bool is_stalled;
     bool is_failing;     // does not travel: the state says it
+    bool is_paused;      // likewise
     bool is_lag_partial; // the count is a lower bound
     bool is_parked_partial;
 };

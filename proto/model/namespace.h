@@ -12,12 +12,27 @@ static inline bool namespace_is_system(struct bytes name)
     return name.length >= 2 && name.data[0] == '/' && name.data[1] == '$';
 }
 
-// The one whose events no client may read: no pattern matches it.
 #define ACCESS_NAMESPACE "/$weir/access"
+#define CALENDAR_NAMESPACE "/$weir/calendar" // of the CANCEL and FIRED records (timer.h)
+#define TIMER_PREFIX "/$weir/timers/"        // of a SET record, whose target follows
 
+// Whether a name, or the text of a pattern, begins with TIMER_PREFIX.
+static inline bool namespace_is_timer(struct bytes name)
+{
+    const size_t length = sizeof TIMER_PREFIX - 1;
+    return name.length >= length && memcmp(name.data, TIMER_PREFIX, length) == 0;
+}
+
+static inline bool namespace_is_calendar(struct bytes name)
+{
+    return bytes_equal(name, bytes_of_text(CALENDAR_NAMESPACE));
+}
+
+// No client may read the events of these namespaces, and no client's pattern matches them.
 static inline bool namespace_is_hidden(struct bytes name)
 {
-    return bytes_equal(name, bytes_of_text(ACCESS_NAMESPACE));
+    return namespace_is_system(name) && (bytes_equal(name, bytes_of_text(ACCESS_NAMESPACE)) ||
+                                         namespace_is_calendar(name) || namespace_is_timer(name));
 }
 
 // Whether the bytes are well-formed UTF-8 (Unicode 15, table 3-7).

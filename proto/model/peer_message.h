@@ -66,13 +66,18 @@ enum peer_ability {
     PEER_TELLS_CAUSES = 1 << 15,       // sends and takes CAUSES; of each link alone
     // The dialer's cluster has or had a member at the dialled address; of each link alone.
     PEER_EXPECTS_MEMBER = 1 << 16,
+    PEER_READS_FORMAT_4 = 1 << 17,
 };
 #define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
-#define PEER_READS_ALL_FORMATS ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3))
+#define PEER_READS_ALL_FORMATS                                                                     \
+    ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3 | PEER_READS_FORMAT_4))
 
 // The highest format of a cluster that a node with these abilities reads.
 static inline uint32_t peer_format_max(uint32_t abilities)
 {
+    if (abilities & PEER_READS_FORMAT_4) {
+        return FORMAT_TIMERS;
+    }
     if (abilities & PEER_READS_FORMAT_3) {
         return FORMAT_COMPACT;
     }

@@ -38,6 +38,7 @@ enum reply_kind {
     REPLY_TAKEN = 90, // slices
     REPLY_SETTLED = 91,
     REPLY_PENDING = 92, // slices
+    REPLY_TIMERS = 93,
 };
 
 // Errors on the wire: frozen numbers, never reused (docs/protocol.md).
@@ -253,6 +254,7 @@ struct reply_removed {
     struct bytes text;      // for people; may be empty
     struct bytes unreached; // actors of members that may lack the removal, 2 bytes each, big-endian
     struct event_id id;     // of the removal's own event; none after a dry run, or from old nodes
+    uint64_t timers;        // waiting timers of the namespace, which go with it
 };
 
 struct reply_retention {
@@ -318,6 +320,10 @@ struct reply {
         struct reply_retention retention;
         struct reply_taken taken;
         struct reply_pending pending;
+        struct {
+            struct bytes rows; // timer_row_next
+            struct bytes next; // LIST: `from` of the next page; empty after the last
+        } timers;
         struct {
             struct bytes outcomes; // for each lease one byte: enum lease_outcome
         } settled;

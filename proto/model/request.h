@@ -47,6 +47,7 @@ enum request_kind {
     REQUEST_PENDING = 28,   // list, claim or acknowledge the events of named holders
     REQUEST_PARKED = 29,    // retry or discard the parked events of a durable subscription
     REQUEST_ERASE = 30,     // wait until the bytes of a removal have left this node's files
+    REQUEST_TIMERS = 31,    // list waiting timers, or show one
 };
 
 // Features that a client announces in hello; bits.
@@ -61,6 +62,7 @@ enum feature {
     FEATURE_PROGRESS = 1 << 7,     // gets a PONG with id 0 while one of its frames arrives slowly
     FEATURE_SAFE_POINTS = 1 << 8,  // a node that announces it accepts `safe_point_events`
     FEATURE_LAST_ID = 1 << 9,      // a node that announces it reads the last id of a produce
+    FEATURE_QUEUES = 1 << 10, // a node that announces it knows timers, and what FORMAT_TIMERS adds
 };
 
 enum { TOKEN_LENGTH = 32 };
@@ -169,7 +171,7 @@ struct request_subscribe {
     uint32_t heartbeat_ms;   // 0: none
     bool is_stable_order;    // canonical order only: up to the frontier
     bool wants_marks;        // arrival order: frontier marks
-    struct attribute_match attributes[ATTRIBUTE_MATCHES_MAX]; // to be checked; all must match
+    struct attribute_match attributes[ATTRIBUTE_MATCHES_MAX]; // to be checked
     uint32_t attributes_count;
     uint64_t timestamp_min_ms; // events before it do not match; 0: no bound
     uint64_t
@@ -279,6 +281,7 @@ struct request_nack {
     struct bytes ranges;
     uint32_t delay_ms;   // then they come again; see NACK_AT_ONCE_MS
     struct bytes reason; // goes with an event that is parked; any length, cut
+    bool parks;          // at once, whatever their attempts; on the wire this is a kind of its own
 };
 
 struct request_extend {
@@ -305,6 +308,7 @@ enum settle_kind {
     SETTLE_NACK = 1, // delay_ms, reason
     SETTLE_EXTEND = 2,
     SETTLE_RETURN = 3, // no worker has seen the holder's events: all go back without an attempt
+    SETTLE_PARK = 4,   // reason
 };
 
 struct request_settle {
@@ -397,6 +401,7 @@ struct request_subscriptions {
     struct request_skips skips;                // REPORT
     struct tuning tuning;                      // TUNE; to be checked
     bool shows_backoff;                        // LIST, SHOW: the asker can decode it
+    bool shows_queue; // and also the pause, the rate limit and the alternatives
     // Not on the wire. LIST has only the names GROUP@KEY with a key in this range, in their order.
     // Their rows have no cursor and no counts.
     bool is_by_key;
@@ -475,6 +480,23 @@ struct request_retention {
     bool lists_after_done; // LIST: and also rows with `keep_after_done_ms`
 };
 
+enum timers_request_kind {
+    TIMERS_LIST = 0, // entries, from, rows_max
+    TIMERS_SHOW = 1, // id
+};
+
+enum { TIMERS_PAGE_MAX = 1000 };
+
+struct request_timers {
+    struct request_after after;
+    enum timers_request_kind which;
+    struct filter_entry entries[PATTERNS_TOTAL_MAX]; // of the targets
+    uint32_t entries_count;                          // 0: all
+    struct event_id id;
+    struct bytes from; // `next` of the previous page; empty: the first page; to be checked
+    uint32_t rows_max; // 0: TIMERS_PAGE_MAX; to be checked
+};
+
 // `id` is the client's: unique among its open requests; a subscription keeps its id until its end.
 struct request {
     enum request_kind kind;
@@ -506,6 +528,7 @@ struct request {
         struct request_take take;
         struct request_settle settle;
         struct request_pending pending;
+        struct request_timers timers;
     };
 };
 

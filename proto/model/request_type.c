@@ -182,6 +182,11 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .permission = PERMISSION_ADMINISTRATOR, .handler = HANDLER_FIRST_LOOP,
         .route = ROUTE_RETENTION,
     },
+    [REQUEST_TIMERS] = {
+        .name = "timers", .elements = 6, .reply = REPLY_TIMERS,
+        .permission = PERMISSION_CLIENT, .handler = HANDLER_QUERY,
+        .after_offset = AFTER(timers),
+    },
 };
 // clang-format on
 

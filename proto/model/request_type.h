@@ -61,7 +61,7 @@ struct request_type {
 };
 
 // docs/protocol.md reserves higher numbers for other messages.
-enum { REQUEST_KIND_MAX = 31 };
+enum { REQUEST_KIND_MAX = 33 };
 
 extern const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1];
 

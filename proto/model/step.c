@@ -40,8 +40,7 @@ int step_next(struct bytes *rest, struct step *step_out)
 {
     const uint8_t *head = rest->data;
     if (rest->length < HEAD_LENGTH || load_be16(head + 2) > rest->length - HEAD_LENGTH ||
-        head[0] > PART_TRIM_BEFORE ||
-        head[1] >= (head[0] < PART_APPEND ? 1 << EXPECT_SHIFT : FLAGS_END)) {
+        head[0] > PART_FIRE || head[1] >= (head[0] < PART_APPEND ? 1 << EXPECT_SHIFT : FLAGS_END)) {
         return ERR_INVALID;
     }
     *step_out = (struct step){

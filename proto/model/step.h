@@ -26,11 +26,22 @@ enum step_kind {
     PART_PLAIN = 6,       // stores the next `count` events, of any namespaces, without numbers
     PART_TRIM_KEEP = 7,   // keeps the newest `number` events; 0 removes all
     PART_TRIM_BEFORE = 8, // removes the events whose numbers are below `number`
+    // Sets a timer for each of the next `count` events, whose namespace is `name`. They are due at
+    // `time_ms`, or if that is 0, after `number` ms. With EXPECT_ANY they fire as numbered events.
+    PART_TIMER = 9,
+    PART_CANCEL = 10, // cancels the timer part_timer_id, if it waits and its target is `name`
+    PART_FIRE = 11,   // stores the event of a due timer; only the leader makes this part
 };
 
 static inline bool step_kind_is_part(enum step_kind kind)
 {
-    return kind >= PART_APPEND && kind <= PART_TRIM_BEFORE;
+    return kind >= PART_APPEND && kind <= PART_FIRE;
+}
+
+// Whether the part needs FORMAT_TIMERS.
+static inline bool part_kind_is_timer(enum step_kind kind)
+{
+    return kind >= PART_TIMER && kind <= PART_FIRE;
 }
 
 static inline bool part_kind_is_trim(enum step_kind kind)
@@ -56,6 +67,18 @@ struct step {
     uint64_t time_ms;
 };
 
+// Returns the id of the timer that a checked PART_CANCEL names.
+static inline struct event_id part_timer_id(const struct step *part)
+{
+    return (struct event_id){.counter = part->number, .actor = (uint16_t)part->time_ms};
+}
+
+static inline struct step part_cancel_of(struct bytes target, struct event_id timer)
+{
+    return (struct step){
+        .kind = PART_CANCEL, .name = target, .number = timer.counter, .time_ms = timer.actor};
+}
+
 // Frozen numbers of the protocol. Only STEP_DONE changes anything. After another outcome the other
 // steps still run, unless they are parts.
 enum step_outcome {
@@ -73,8 +96,9 @@ struct step_result {
     enum step_outcome outcome;
     // Numbered appends: of the first event. PART_CHECK and STEP_CONFLICT: the namespace's version,
     // after the earlier parts. Trims and deletes: how many events they have removed.
+    // PART_CANCEL: 1 if the timer never fires, and 0 if it is not waiting.
     uint64_t number;
-    uint64_t time_ms; // numbered appends: of all their events
+    uint64_t time_ms; // numbered appends: of all their events; PART_TIMER: the due time
 };
 
 // The memory that the steps of a request take while it is under way, with their plan and results.

@@ -17,13 +17,17 @@ enum group_key_kind {
     GROUP_KEY_ATTRIBUTE = 3,  // the value of the first attribute of that name; without one: empty
 };
 
-enum { GROUP_COMPONENTS_MAX = 64 };
+enum {
+    GROUP_COMPONENTS_MAX = 64,
+    RATE_EVENTS_MAX = 1000000,
+    RATE_PERIOD_MS_MAX = 24 * 3600 * 1000,
+};
 
 // Views; whoever keeps one copies what it needs.
 struct subscription_definition {
     struct filter_entry entries[PATTERNS_MAX];
     uint32_t entries_count;                                   // 0: everything
-    struct attribute_match attributes[ATTRIBUTE_MATCHES_MAX]; // all must match
+    struct attribute_match attributes[ATTRIBUTE_MATCHES_MAX]; // see attribute_matches_all
     uint32_t attributes_count;
     uint64_t timestamp_min_ms; // events before it do not match; 0: no bound
     bool is_stable_order;
@@ -39,6 +43,10 @@ struct subscription_definition {
     uint32_t checkpoint_after_ms; // at least 1
     uint32_t queue;               // events that wait in the group; at least 1
     struct retry_backoff backoff; // version 1.0.0 cannot decode a definition that sets it
+    // Only a tuning sets these.
+    uint32_t is_paused;      // 0 or 1
+    uint32_t rate_events;    // deliveries in each period, at most RATE_EVENTS_MAX; 0: no limit
+    uint32_t rate_period_ms; // 1 .. RATE_PERIOD_MS_MAX; 0 without a limit
 };
 
 // Every default of docs/subscriptions.md; everything.
@@ -51,6 +59,9 @@ int subscription_definition_check(const struct subscription_definition *definiti
 
 bool subscription_definition_equal(const struct subscription_definition *a,
                                    const struct subscription_definition *b);
+
+// Removes what version 1.1.0 cannot decode: the pause, the rate limit and the alternatives.
+void subscription_definition_hide_queue(struct subscription_definition *definition);
 
 // It must be sound. ERR_MEMORY leaves `out` as it was.
 int subscription_definition_encode(const struct subscription_definition *definition,

@@ -10,6 +10,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/message.h"
 #include "proto/model/namespace.h"
+#include "proto/model/timer.h"
 
 // A longer namespace is shortened in a reason, so that the text after it has room.
 enum { NAME_SHOWN_MAX = 60 };
@@ -28,6 +29,48 @@ static int check_name(const struct step *part, struct reason *reason)
     return err;
 }
 
+static int check_timer(const struct step *part, struct reason *reason)
+{
+    if (part->count == 0) {
+        return reason_set(reason, ERR_INVALID, "a timer needs at least one event");
+    }
+    if (part->expect > EXPECT_ANY) {
+        return reason_set(reason, ERR_INVALID,
+                          "a timer can only expect any version, because it fires later");
+    }
+    if (part->time_ms != 0 && part->number != 0) {
+        return reason_set(reason, ERR_INVALID, "a timer has a time or a delay, but not both");
+    }
+    if (part->number > TIMER_AHEAD_MS_MAX) {
+        return reason_set(reason, ERR_INVALID, "a timer can be at most " TIMER_AHEAD_TEXT " ahead");
+    }
+    return 0;
+}
+
+static int check_timer_part(const struct step *part, struct reason *reason)
+{
+    if (part->kind == PART_FIRE) {
+        return reason_set(reason, ERR_INVALID, "only the leader can fire a timer");
+    }
+    int err = timer_check_target(part->name, reason);
+    if (err) {
+        return err;
+    }
+    bool is_cancel = part->kind == PART_CANCEL;
+    if (part->needs_events || part->is_approximate ||
+        (is_cancel && (part->count != 0 || part->expect != EXPECT_NO_NUMBER))) {
+        return reason_set(reason, ERR_INVALID, "it sets a field that its kind does not have");
+    }
+    if (!is_cancel) {
+        return check_timer(part, reason);
+    }
+    if (part->number == 0 || part->number > COUNTER_MAX || part->time_ms == 0 ||
+        part->time_ms > ACTORS_MAX) {
+        return reason_set(reason, ERR_INVALID, "the timer's id is not a valid id");
+    }
+    return 0;
+}
+
 int part_check(const struct step *part, struct reason *reason)
 {
     if (!step_kind_is_part(part->kind)) {
@@ -36,6 +79,9 @@ int part_check(const struct step *part, struct reason *reason)
     int err = check_name(part, reason);
     if (err) {
         return err;
+    }
+    if (part_kind_is_timer(part->kind)) {
+        return check_timer_part(part, reason);
     }
     bool has_events = part->kind == PART_APPEND || part->kind == PART_PLAIN;
     bool has_expectation = part->kind == PART_APPEND || part->kind == PART_CHECK;
@@ -185,7 +231,8 @@ bool part_walk_next(struct part_walk *walk, struct part_result *result_out)
     struct part_result result = {0};
     int err = step_next(&walk->steps, &result.part);
     assert(err == 0);
-    uint64_t number = step_result_at(walk->results, 0).number;
+    const struct step_result done = step_result_at(walk->results, 0);
+    uint64_t number = done.number;
     walk->results = bytes_of(walk->results.data + STEP_RESULT_LENGTH,
                              walk->results.length - STEP_RESULT_LENGTH);
     if (result.part.count > 0) {
@@ -200,6 +247,10 @@ bool part_walk_next(struct part_walk *walk, struct part_result *result_out)
         result.version = number;
     } else if (part_kind_is_trim(result.part.kind)) {
         result.removed = number;
+    } else if (result.part.kind == PART_TIMER) {
+        result.due_ms = done.time_ms;
+    } else if (result.part.kind == PART_CANCEL) {
+        result.is_cancelled = number != 0;
     }
     *result_out = result;
     return true;

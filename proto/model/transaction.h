@@ -5,7 +5,7 @@
 #include "proto/model/step.h"
 
 // Checks the namespace, the expectation and the numbers of a part, and that the fields which its
-// kind does not use are zero. ERR_INVALID or ERR_LIMIT, with a reason.
+// kind does not use are zero. Refuses PART_FIRE. ERR_INVALID or ERR_LIMIT, with a reason.
 int part_check(const struct step *part, struct reason *reason) MUST_CHECK;
 
 // Whether the part is a trim whose bound lies beyond the version, and reads as a date from 2010 to
@@ -34,9 +34,11 @@ struct part_result {
     struct step part;
     struct event_id first; // of its events
     uint32_t count;
-    uint64_t number;  // PART_APPEND: of its first event
-    uint64_t version; // PART_APPEND, PART_CHECK: of its namespace, after the part
-    uint64_t removed; // trims
+    uint64_t number;   // PART_APPEND: of its first event
+    uint64_t version;  // PART_APPEND, PART_CHECK: of its namespace, after the part
+    uint64_t removed;  // trims
+    uint64_t due_ms;   // PART_TIMER, whose `first` is the id of its first timer
+    bool is_cancelled; // PART_CANCEL
 };
 
 struct part_walk {

@@ -8,6 +8,9 @@ static const size_t OFFSETS[TUNING_OPTIONS] = {
     [TUNING_ACK_WAIT] = offsetof(struct subscription_definition, ack_wait_ms),
     [TUNING_RETRY_DELAY] = offsetof(struct subscription_definition, backoff.delay_ms),
     [TUNING_RETRY_DELAY_MAX] = offsetof(struct subscription_definition, backoff.max_ms),
+    [TUNING_PAUSED] = offsetof(struct subscription_definition, is_paused),
+    [TUNING_RATE_EVENTS] = offsetof(struct subscription_definition, rate_events),
+    [TUNING_RATE_PERIOD] = offsetof(struct subscription_definition, rate_period_ms),
 };
 
 struct tuning tuning_of(const struct subscription_definition *definition, uint32_t given)
@@ -46,7 +49,7 @@ int tuning_check(const struct tuning *tuning, struct reason *reason)
 void tuning_encode(const struct tuning *tuning, uint8_t out[TUNING_LENGTH])
 {
     store_be32(out, tuning->given);
-    for (size_t i = 0; i < TUNING_OPTIONS; i++) {
+    for (size_t i = 0; i < TUNING_FIRST_OPTIONS; i++) {
         store_be32(out + 4 + 4 * i, tuning->values[i]);
     }
 }
@@ -54,8 +57,22 @@ void tuning_encode(const struct tuning *tuning, uint8_t out[TUNING_LENGTH])
 struct tuning tuning_decode(const uint8_t encoded[TUNING_LENGTH])
 {
     struct tuning tuning = {.given = load_be32(encoded)};
-    for (size_t i = 0; i < TUNING_OPTIONS; i++) {
+    for (size_t i = 0; i < TUNING_FIRST_OPTIONS; i++) {
         tuning.values[i] = load_be32(encoded + 4 + 4 * i);
     }
     return tuning;
+}
+
+void tuning_encode_more(const struct tuning *tuning, uint8_t out[TUNING_MORE_LENGTH])
+{
+    for (size_t i = 0; i < TUNING_MORE_LENGTH / 4; i++) {
+        store_be32(out + 4 * i, tuning->values[TUNING_FIRST_OPTIONS + i]);
+    }
+}
+
+void tuning_decode_more(struct tuning *tuning, const uint8_t encoded[TUNING_MORE_LENGTH])
+{
+    for (size_t i = 0; i < TUNING_MORE_LENGTH / 4; i++) {
+        tuning->values[TUNING_FIRST_OPTIONS + i] = load_be32(encoded + 4 * i);
+    }
 }

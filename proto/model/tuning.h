@@ -10,12 +10,19 @@ enum tuning_option {
     TUNING_ACK_WAIT = 2,
     TUNING_RETRY_DELAY = 3,
     TUNING_RETRY_DELAY_MAX = 4,
+    // These need FORMAT_TIMERS. The two of the rate are only given together.
+    TUNING_PAUSED = 5,
+    TUNING_RATE_EVENTS = 6,
+    TUNING_RATE_PERIOD = 7,
 };
 
 enum {
-    TUNING_OPTIONS = 5,
+    TUNING_OPTIONS = 8,
     TUNING_ALL = (1 << TUNING_OPTIONS) - 1,
-    TUNING_LENGTH = 4 + 4 * TUNING_OPTIONS,
+    TUNING_FIRST_OPTIONS = 5, // those of version 1.1.0, which a definition can be created with
+    TUNING_FIRST = (1 << TUNING_FIRST_OPTIONS) - 1,
+    TUNING_LENGTH = 4 + 4 * TUNING_FIRST_OPTIONS,
+    TUNING_MORE_LENGTH = 4 * (TUNING_OPTIONS - TUNING_FIRST_OPTIONS),
 };
 
 // Zero-initialised, it changes nothing.
@@ -27,6 +34,12 @@ struct tuning {
 static inline bool tuning_has(const struct tuning *tuning, enum tuning_option option)
 {
     return tuning->given >> option & 1;
+}
+
+// Whether it gives one of the later options, whose values follow its first TUNING_LENGTH bytes.
+static inline bool tuning_has_more(const struct tuning *tuning)
+{
+    return (tuning->given & ~(uint32_t)TUNING_FIRST) != 0;
 }
 
 static inline void tuning_set(struct tuning *tuning, enum tuning_option option, uint32_t value)
@@ -45,6 +58,8 @@ void tuning_apply(const struct tuning *tuning, struct subscription_definition *d
 int tuning_check(const struct tuning *tuning, struct reason *reason) MUST_CHECK;
 
 void tuning_encode(const struct tuning *tuning, uint8_t out[TUNING_LENGTH]);
+void tuning_encode_more(const struct tuning *tuning, uint8_t out[TUNING_MORE_LENGTH]);
 
 // The result is not checked.
 struct tuning tuning_decode(const uint8_t encoded[TUNING_LENGTH]);
+void tuning_decode_more(struct tuning *tuning, const uint8_t encoded[TUNING_MORE_LENGTH]);

@@ -39,7 +39,11 @@ enum subscribe_option {
     OPTION_RETRY_DELAY_MS = 25,
     OPTION_RETRY_DELAY_MAX_MS = 26,
     OPTION_SAFE_POINTS = 27,
+    OPTION_ATTRIBUTES_ANY = 28,
 };
+
+// The kind of a NACK that parks. Older nodes would skip a further element, and deliver again.
+enum { WIRE_KIND_PARK = 32 };
 
 enum entry_kind {
     ENTRY_PATTERN = 0,

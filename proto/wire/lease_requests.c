@@ -22,7 +22,7 @@ void unpack_settle(struct unpack *unpack, struct request_settle *settle)
     envelope_unpack_after(unpack, &settle->after);
     settle->name = unpack_text(unpack, "name");
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > SETTLE_RETURN) {
+    if (which > SETTLE_PARK) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }

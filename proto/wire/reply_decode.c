@@ -236,6 +236,7 @@ static void unpack_removed(struct unpack *unpack, struct reply_removed *removed)
     removed->text = unpack_text(unpack, "text");
     removed->unreached = unpack_bin(unpack, "unreached members");
     removed->id = (struct event_id){0};
+    removed->timers = 0;
 }
 
 static void unpack_retention(struct unpack *unpack, struct reply_retention *retention)
@@ -343,6 +344,7 @@ static const char *describe(uint64_t kind, uint32_t *elements_out)
         [REPLY_VERSION] = {"version", 5},      [REPLY_REMOVED] = {"removed", 6},
         [REPLY_RETENTION] = {"retention", 6},  [REPLY_TAKEN] = {"taken", 7},
         [REPLY_SETTLED] = {"settled", 2},      [REPLY_PENDING] = {"pending", 8},
+        [REPLY_TIMERS] = {"timers", 3},
     };
     if (kind >= sizeof KINDS / sizeof KINDS[0]) {
         return NULL;
@@ -363,6 +365,9 @@ static void unpack_other(struct unpack *unpack, struct reply *reply)
         unpack_pending(unpack, &reply->pending);
     } else if (reply->kind == REPLY_SETTLED) {
         reply->settled.outcomes = unpack_bin(unpack, "outcomes");
+    } else if (reply->kind == REPLY_TIMERS) {
+        reply->timers.rows = unpack_bin(unpack, "rows");
+        reply->timers.next = unpack_bin(unpack, "the continuation");
     } else {
         unpack_retention(unpack, &reply->retention);
     }
@@ -415,6 +420,7 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
     case REPLY_TAKEN:
     case REPLY_SETTLED:
     case REPLY_PENDING:
+    case REPLY_TIMERS:
         unpack_other(unpack, reply);
         return;
     case REPLY_ACKED:
@@ -494,6 +500,8 @@ static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
         unpack_gone(unpack, &reply->subscriptions.gone);
     } else if (reply->kind == REPLY_NAMESPACES) {
         reply->namespaces.flags = unpack_bin(unpack, "flags");
+    } else if (reply->kind == REPLY_REMOVED) {
+        reply->removed.timers = unpack_u64(unpack, "timers");
     } else if (reply->kind == DELIVERY_END) {
         reply->end.remarks = unpack_u32(unpack, "remarks");
     } else if (reply->kind == REPLY_STATUS) {

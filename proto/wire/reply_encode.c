@@ -406,6 +406,11 @@ static void pack_small(struct pack *pack, const struct reply *reply, struct buff
         pack_front(pack, reply, 1, out);
         pack_bin(pack, reply->settled.outcomes);
         return;
+    case REPLY_TIMERS:
+        pack_front(pack, reply, 2, out);
+        pack_bin(pack, reply->timers.rows);
+        pack_bin(pack, reply->timers.next);
+        return;
     case REPLY_PENDING:
     case REPLY_TAKEN:
     case REPLY_HELLO:
@@ -473,11 +478,15 @@ static void pack_counted(struct pack *pack, const struct removal_count *count, s
 static void pack_removed(struct pack *pack, const struct reply *reply, struct buffer *out)
 {
     const struct reply_removed *removed = &reply->removed;
-    bool has_id = !event_id_is_none(removed->id);
-    pack_front(pack, reply, has_id ? 6 : 5, out);
+    bool has_timers = removed->timers > 0;
+    bool has_id = has_timers || !event_id_is_none(removed->id);
+    pack_front(pack, reply, 5U + has_id + has_timers, out);
     pack_counted(pack, &removed->count, removed->text, removed->unreached);
     if (has_id) {
         envelope_pack_event_id(pack, removed->id);
+    }
+    if (has_timers) {
+        pack_uint(pack, removed->timers);
     }
 }
 
@@ -545,6 +554,7 @@ int reply_encode(const struct reply *reply, struct buffer *out)
         pack_events(&pack, reply, reply_leased_slices(reply), out);
         break;
     case REPLY_SETTLED:
+    case REPLY_TIMERS:
     case REPLY_PONG:
     case REPLY_NUMBERED:
     case REPLY_BARRIER:

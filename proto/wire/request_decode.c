@@ -8,33 +8,14 @@
 #include "proto/model/position.h"
 #include "proto/model/request_type.h"
 #include "proto/wire/envelope.h"
+#include "proto/wire/filter_fields.h"
 #include "proto/wire/lease_requests.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"
 #include "proto/wire/produce_tail.h"
 #include "proto/wire/removal_requests.h"
 #include "proto/wire/report_skips.h"
-
-_Static_assert(PATTERNS_TOTAL_MAX == PATTERNS_MAX, "a request holds as many as a filter takes");
-
-static uint32_t unpack_filter(struct unpack *unpack, struct filter_entry *entries)
-{
-    uint32_t count = unpack_array(unpack, "filter");
-    if (count > PATTERNS_TOTAL_MAX) {
-        unpack_fail(unpack, ERR_LIMIT, "filter", "has more than 64 entries");
-    }
-    for (uint32_t i = 0; i < count && !unpack->err; i++) {
-        uint32_t more = unpack_array_of(unpack, 2, "filter's entry");
-        uint64_t kind = unpack_uint(unpack, UINT64_MAX, "filter's entry's kind");
-        if (kind > ENTRY_NAME) {
-            unpack_fail(unpack, ERR_UNSUPPORTED, "filter's entry's kind", "is unknown");
-        }
-        entries[i].is_exact = kind == ENTRY_NAME;
-        entries[i].text = unpack_text(unpack, "filter's entry's text");
-        unpack_skip(unpack, more, "filter's entry");
-    }
-    return unpack->err ? 0 : count;
-}
+#include "proto/wire/timers_request.h"
 
 // `last_out`: of START_LAST; NULL where that is not for.
 static void unpack_start(struct unpack *unpack, struct request_start *start, uint64_t *last_out)
@@ -131,22 +112,6 @@ static void unknown_option(struct unpack *unpack)
     unpack_fail(unpack, ERR_UNSUPPORTED, "an option's key", "is unknown");
 }
 
-// Returns how many there are.
-static uint32_t unpack_attributes(struct unpack *unpack, struct attribute_match *attributes)
-{
-    uint32_t count = unpack_array(unpack, "attributes");
-    if (count > ATTRIBUTE_MATCHES_MAX) {
-        unpack_fail(unpack, ERR_LIMIT, "attributes", "has more than 16 entries");
-    }
-    for (uint32_t i = 0; i < count && !unpack->err; i++) {
-        uint32_t more = unpack_array_of(unpack, 2, "an attribute");
-        attributes[i].name = unpack_text(unpack, "an attribute's name");
-        attributes[i].value = unpack_bin(unpack, "an attribute's value");
-        unpack_skip(unpack, more, "an attribute");
-    }
-    return unpack->err ? 0 : count;
-}
-
 static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option option,
                                     struct request_subscribe *subscribe)
 {
@@ -176,7 +141,9 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
         subscribe->wants_marks = unpack_bool(unpack, "marks");
         return;
     case OPTION_ATTRIBUTES:
-        subscribe->attributes_count = unpack_attributes(unpack, subscribe->attributes);
+    case OPTION_ATTRIBUTES_ANY:
+        unpack_attributes(unpack, subscribe->attributes, &subscribe->attributes_count,
+                          option == OPTION_ATTRIBUTES_ANY);
         return;
     case OPTION_TIME_MIN:
         subscribe->timestamp_min_ms = unpack_uint(unpack, UINT64_MAX, "earliest time");
@@ -218,7 +185,7 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
 static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscribe_option *out)
 {
     uint64_t option = unpack_uint(unpack, UINT64_MAX, "an option's key");
-    if (option < OPTION_FILTER || option > OPTION_SAFE_POINTS) {
+    if (option < OPTION_FILTER || option > OPTION_ATTRIBUTES_ANY) {
         unknown_option(unpack); // unless it failed before
     } else if (*seen & 1u << option) {
         unpack_fail(unpack, ERR_INVALID, "an option", "is given twice");
@@ -389,7 +356,9 @@ static bool unpack_definition_option(struct unpack *unpack, enum subscribe_optio
         definition->is_stable_order = unpack_order(unpack);
         return true;
     case OPTION_ATTRIBUTES:
-        definition->attributes_count = unpack_attributes(unpack, definition->attributes);
+    case OPTION_ATTRIBUTES_ANY:
+        unpack_attributes(unpack, definition->attributes, &definition->attributes_count,
+                          option == OPTION_ATTRIBUTES_ANY);
         return true;
     case OPTION_TIME_MIN:
         definition->timestamp_min_ms = unpack_uint(unpack, UINT64_MAX, "earliest time");
@@ -565,10 +534,28 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     subscriptions->mode = (enum change_mode)mode;
     subscriptions->rights = subscriptions->asker = subscriptions->reason = (struct bytes){0};
     subscriptions->is_by_key = subscriptions->has_ended = subscriptions->shows_backoff = false;
+    subscriptions->shows_queue = false;
     subscriptions->tuning = (struct tuning){0};
     subscriptions->skips = (struct request_skips){0};
     subscriptions->first_key = subscriptions->last_key = (struct bytes){0};
     unpack_durable_options(unpack, NULL, &subscriptions->definition, &subscriptions->start);
+}
+
+static uint32_t unpack_tuning(struct unpack *unpack, uint32_t more, struct tuning *tuning)
+{
+    const uint8_t *encoded = unpack_bin_exact(unpack, TUNING_LENGTH, "tuning");
+    *tuning = encoded ? tuning_decode(encoded) : (struct tuning){0};
+    if (more == 1 && (tuning->given & TUNING_ALL) > TUNING_FIRST) {
+        unpack_fail(unpack, ERR_INVALID, "the rest of the tuning", "is missing");
+    }
+    if (more == 1 || !tuning_has_more(tuning)) {
+        return 1;
+    }
+    encoded = unpack_bin_exact(unpack, TUNING_MORE_LENGTH, "the rest of the tuning");
+    if (encoded) {
+        tuning_decode_more(tuning, encoded);
+    }
+    return 2;
 }
 
 // Returns how many of the `more` optional elements it has taken.
@@ -578,12 +565,11 @@ static uint32_t unpack_subscriptions_tail(struct unpack *unpack, uint32_t more,
     subscriptions->rights = unpack_bin(unpack, "the client's rights");
     if (subscriptions->which <= SUBSCRIPTIONS_SHOW && more > 1) {
         subscriptions->shows_backoff = unpack_bool(unpack, "whether to show the backoff");
-        return 2;
+        subscriptions->shows_queue = more > 2 && unpack_bool(unpack, "whether to show the queue");
+        return more > 2 ? 3 : 2;
     }
     if (subscriptions->which == SUBSCRIPTIONS_TUNE && more > 1) {
-        const uint8_t *tuning = unpack_bin_exact(unpack, TUNING_LENGTH, "tuning");
-        subscriptions->tuning = tuning ? tuning_decode(tuning) : (struct tuning){0};
-        return 2;
+        return 1 + unpack_tuning(unpack, more - 1, &subscriptions->tuning);
     }
     if (subscriptions->which != SUBSCRIPTIONS_REPORT || more == 1) {
         return 1;
@@ -643,6 +629,8 @@ static void unpack_other(struct unpack *unpack, struct request *request)
         unpack_settle(unpack, &request->settle);
     } else if (request->kind == REQUEST_PENDING) {
         unpack_pending(unpack, &request->pending);
+    } else if (request->kind == REQUEST_TIMERS) {
+        unpack_timers(unpack, &request->timers);
     } else {
         unpack_retention(unpack, &request->retention);
     }
@@ -714,6 +702,7 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
     case REQUEST_EXTEND:
     case REQUEST_SETTLE:
     case REQUEST_PENDING:
+    case REQUEST_TIMERS:
         unpack_other(unpack, request);
         return;
     }
@@ -765,14 +754,18 @@ int request_decode(struct bytes message, struct request *request_out, struct rea
     if (envelope.unpack.err) {
         return envelope_close(&envelope, 0, "message", reason);
     }
-    const struct request_type *type = request_type_of(envelope.kind);
+    uint64_t kind = envelope.kind == WIRE_KIND_PARK ? REQUEST_NACK : envelope.kind;
+    const struct request_type *type = request_type_of(kind);
     if (!type->name) {
         int err = envelope_close(&envelope, 0, "message", reason);
         return err ? err
                    : reason_set(reason, MESSAGE_UNKNOWN_KIND, "unknown kind of request: %llu",
                                 (unsigned long long)envelope.kind);
     }
-    request_out->kind = (enum request_kind)envelope.kind;
+    request_out->kind = (enum request_kind)kind;
+    if (kind == REQUEST_NACK) {
+        request_out->nack.parks = envelope.kind == WIRE_KIND_PARK;
+    }
     uint32_t elements = type->elements;
     envelope_require(&envelope, elements);
     unpack_elements(&envelope.unpack, request_out);

@@ -5,11 +5,13 @@
 
 #include "proto/model/request_type.h"
 #include "proto/wire/envelope.h"
+#include "proto/wire/filter_fields.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"
 #include "proto/wire/produce_tail.h"
 #include "proto/wire/removal_requests.h"
 #include "proto/wire/report_skips.h"
+#include "proto/wire/timers_request.h"
 
 static const uint8_t EMPTY_MAP[] = {0x80};
 
@@ -23,7 +25,8 @@ static void pack_envelope(struct pack *pack, const struct request *request, stru
                           uint32_t optional)
 {
     uint32_t count = 2 + request_type_of(request->kind)->elements + optional;
-    envelope_pack(pack, out, count, request->kind, request->id);
+    bool parks = request->kind == REQUEST_NACK && request->nack.parks;
+    envelope_pack(pack, out, count, parks ? WIRE_KIND_PARK : (uint32_t)request->kind, request->id);
 }
 
 static void pack_after(struct pack *pack, const struct request_after *after)
@@ -35,17 +38,6 @@ static void pack_after(struct pack *pack, const struct request_after *after)
     pack_array(pack, 2);
     pack_raw(pack, after->cursor);
     pack_uint(pack, after->timeout_ms);
-}
-
-static void pack_filter(struct pack *pack, const struct filter_entry *entries, uint32_t count)
-{
-    assert(count <= PATTERNS_TOTAL_MAX);
-    pack_array(pack, count);
-    for (uint32_t i = 0; i < count; i++) {
-        pack_array(pack, 2);
-        pack_uint(pack, entries[i].is_exact ? ENTRY_NAME : ENTRY_PATTERN);
-        pack_text(pack, entries[i].text);
-    }
 }
 
 static void pack_start(struct pack *pack, const struct request_start *start, uint64_t last)
@@ -104,27 +96,17 @@ static void pack_number_option(struct pack *pack, enum subscribe_option option, 
     }
 }
 
-static void pack_attributes(struct pack *pack, const struct attribute_match *attributes,
-                            uint32_t count)
-{
-    assert(count <= ATTRIBUTE_MATCHES_MAX);
-    pack_array(pack, count);
-    for (uint32_t i = 0; i < count; i++) {
-        pack_array(pack, 2);
-        pack_text(pack, attributes[i].name);
-        pack_bin(pack, attributes[i].value);
-    }
-}
-
 static void pack_options(struct pack *pack, const struct request_subscribe *subscribe)
 {
-    uint32_t count = (subscribe->entries_count > 0) + (subscribe->start != START_BEGINNING) +
-                     (subscribe->end != END_NEVER) + (subscribe->limit > 0) +
-                     (subscribe->credit_bytes > 0) + (subscribe->heartbeat_ms > 0) +
-                     subscribe->is_stable_order + subscribe->wants_marks +
-                     (subscribe->attributes_count > 0) + (subscribe->timestamp_min_ms > 0) +
-                     (subscribe->number_min > 0) + subscribe->is_latest +
-                     !event_id_is_none(subscribe->before_id) + (subscribe->safe_point_events > 0);
+    uint32_t any_count =
+        attribute_matches_count_any(subscribe->attributes, subscribe->attributes_count);
+    uint32_t count =
+        (subscribe->entries_count > 0) + (subscribe->start != START_BEGINNING) +
+        (subscribe->end != END_NEVER) + (subscribe->limit > 0) + (subscribe->credit_bytes > 0) +
+        (subscribe->heartbeat_ms > 0) + subscribe->is_stable_order + subscribe->wants_marks +
+        (subscribe->attributes_count > any_count) + (any_count > 0) +
+        (subscribe->timestamp_min_ms > 0) + (subscribe->number_min > 0) + subscribe->is_latest +
+        !event_id_is_none(subscribe->before_id) + (subscribe->safe_point_events > 0);
     pack_map(pack, count);
     if (subscribe->entries_count > 0) {
         pack_uint(pack, OPTION_FILTER);
@@ -146,9 +128,9 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
         pack_uint(pack, OPTION_MARKS);
         pack_bool(pack, true);
     }
-    if (subscribe->attributes_count > 0) {
+    if (subscribe->attributes_count > any_count) {
         pack_uint(pack, OPTION_ATTRIBUTES);
-        pack_attributes(pack, subscribe->attributes, subscribe->attributes_count);
+        pack_attributes(pack, subscribe->attributes, subscribe->attributes_count, false);
     }
     pack_number_option(pack, OPTION_TIME_MIN, subscribe->timestamp_min_ms);
     pack_number_option(pack, OPTION_NUMBER_MIN, subscribe->number_min);
@@ -161,6 +143,10 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
         envelope_pack_event_id(pack, subscribe->before_id);
     }
     pack_number_option(pack, OPTION_SAFE_POINTS, subscribe->safe_point_events);
+    if (any_count > 0) {
+        pack_uint(pack, OPTION_ATTRIBUTES_ANY);
+        pack_attributes(pack, subscribe->attributes, subscribe->attributes_count, true);
+    }
 }
 
 // Elements behind the events of a produce.
@@ -403,8 +389,10 @@ static void group_options(struct options *options, const struct subscription_def
     struct subscription_definition defaults;
     subscription_definition_init(&defaults);
     number_option(options, OPTION_ORDER, definition->is_stable_order ? ORDER_STABLE : 0, 0);
-    if (option_begins(options, OPTION_ATTRIBUTES, definition->attributes_count > 0)) {
-        pack_attributes(options->pack, definition->attributes, definition->attributes_count);
+    uint32_t count = definition->attributes_count;
+    uint32_t any_count = attribute_matches_count_any(definition->attributes, count);
+    if (option_begins(options, OPTION_ATTRIBUTES, count > any_count)) {
+        pack_attributes(options->pack, definition->attributes, count, false);
     }
     number_option(options, OPTION_TIME_MIN, definition->timestamp_min_ms, 0);
     if (option_begins(options, OPTION_KEY, definition->key != GROUP_KEY_NONE)) {
@@ -428,6 +416,9 @@ static void group_options(struct options *options, const struct subscription_def
     }
     number_option(options, OPTION_RETRY_DELAY_MS, definition->backoff.delay_ms, 0);
     number_option(options, OPTION_RETRY_DELAY_MAX_MS, definition->backoff.max_ms, 0);
+    if (option_begins(options, OPTION_ATTRIBUTES_ANY, any_count > 0)) {
+        pack_attributes(options->pack, definition->attributes, count, true);
+    }
 }
 
 static void pack_attach(struct pack *pack, const struct request *request, struct buffer *out)
@@ -456,14 +447,24 @@ static void pack_attach(struct pack *pack, const struct request *request, struct
     }
 }
 
+static uint32_t elements_after_rights(const struct request_subscriptions *subscriptions)
+{
+    if (subscriptions->which == SUBSCRIPTIONS_REPORT) {
+        return subscriptions->skips.is_given ? 3 : 2;
+    }
+    if (subscriptions->which == SUBSCRIPTIONS_TUNE) {
+        return tuning_has_more(&subscriptions->tuning) ? 2 : 1;
+    }
+    return subscriptions->shows_queue ? 2 : subscriptions->shows_backoff;
+}
+
 static void pack_subscriptions(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_subscriptions *subscriptions = &request->subscriptions;
     struct options options = {0};
     bool is_report = subscriptions->which == SUBSCRIPTIONS_REPORT;
     bool is_tuning = subscriptions->which == SUBSCRIPTIONS_TUNE;
-    uint32_t report_elements = subscriptions->skips.is_given ? 3 : 2;
-    uint32_t after_rights = is_report ? report_elements : is_tuning || subscriptions->shows_backoff;
+    uint32_t after_rights = elements_after_rights(subscriptions);
     bool has_rights = after_rights > 0 || subscriptions->rights.length > 0;
     pack_envelope(pack, request, out, has_rights + after_rights);
     pack_after(pack, &subscriptions->after);
@@ -489,8 +490,15 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
         uint8_t tuning[TUNING_LENGTH];
         tuning_encode(&subscriptions->tuning, tuning);
         pack_bin(pack, bytes_of(tuning, sizeof tuning));
-    } else if (subscriptions->shows_backoff) {
-        pack_bool(pack, true);
+        if (after_rights > 1) {
+            tuning_encode_more(&subscriptions->tuning, tuning);
+            pack_bin(pack, bytes_of(tuning, TUNING_MORE_LENGTH));
+        }
+    } else if (after_rights > 0) {
+        pack_bool(pack, subscriptions->shows_backoff);
+        if (subscriptions->shows_queue) {
+            pack_bool(pack, true);
+        }
     }
 }
 
@@ -672,6 +680,10 @@ static void pack_other(struct pack *pack, const struct request *request, struct 
         pack_settle(pack, request, out);
     } else if (request->kind == REQUEST_PENDING) {
         pack_pending(pack, request, out);
+    } else if (request->kind == REQUEST_TIMERS) {
+        pack_envelope(pack, request, out, 0);
+        pack_after(pack, &request->timers.after);
+        pack_timers(pack, &request->timers);
     } else {
         pack_retention(pack, request, out);
     }
@@ -744,6 +756,7 @@ static void pack_request(struct pack *pack, const struct request *request, struc
     case REQUEST_EXTEND:
     case REQUEST_SETTLE:
     case REQUEST_PENDING:
+    case REQUEST_TIMERS:
         pack_other(pack, request, out);
     }
 }

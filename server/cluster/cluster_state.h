@@ -36,6 +36,8 @@ enum {
     STEPS_PER_TURN_MAX = 64, // of those that are due at once
 };
 
+struct timer_watch;
+
 // Tokens of questions that the driver asks, not the replica.
 #define TOKEN_OF_DRIVER ((uint64_t)1 << 63)
 
@@ -159,6 +161,8 @@ struct cluster {
         uint64_t ordinal;
     } foreign; // see foreign_ordinal in cluster_leader.c
     struct router *router;
+    struct timer firing_timer; // see leader_deadline_ms
+    struct timer_watch *timer_watch;
     struct retention *retention;
     struct member_waits member_waits;
     struct cause_watch cause_watch;

@@ -60,9 +60,13 @@ void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text
 
 static bool all_can_read(const struct cluster *cluster, uint32_t format, struct reason *why_not)
 {
+    static const enum peer_ability READS[FORMAT_NEWEST + 1] = {
+        [FORMAT_NUMBERED] = PEER_READS_FORMAT_2,
+        [FORMAT_COMPACT] = PEER_READS_FORMAT_3,
+        [FORMAT_TIMERS] = PEER_READS_FORMAT_4,
+    };
     struct member_names unable = {0};
-    member_names_add_unable(&unable, cluster,
-                            format == FORMAT_NUMBERED ? PEER_READS_FORMAT_2 : PEER_READS_FORMAT_3);
+    member_names_add_unable(&unable, cluster, READS[format]);
     if (unable.count > 0) {
         reason_set(why_not, 0, "not all members can change to format %u now: %.*s", format,
                    (int)unable.text.length, (const char *)unable.text.data);

@@ -31,7 +31,7 @@ enum {
     HEAD_BYTES_MAX = 512,        // of a message without its views: numbers, names, uuids
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                       FEATURE_GONE | FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
-                      FEATURE_SAFE_POINTS | FEATURE_LAST_ID,
+                      FEATURE_SAFE_POINTS | FEATURE_LAST_ID | FEATURE_QUEUES,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";
@@ -137,6 +137,8 @@ static size_t views_length(const struct reply *reply)
                reply->taken.gone.up_to.length;
     case REPLY_PENDING:
         return reply->pending.rows.length;
+    case REPLY_TIMERS:
+        return reply->timers.rows.length + reply->timers.next.length;
     case REPLY_SETTLED:
         return reply->settled.outcomes.length;
     case DELIVERY_MARK:

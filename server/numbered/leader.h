@@ -86,6 +86,9 @@ struct leader_env {
     // As store_probe_keys.
     void (*probe_keys)(void *context, uint64_t ordinal, struct key_probe *probes, uint32_t count);
     uint64_t (*holes_serial)(void *context, struct bytes name); // see store_holes_serial
+    uint64_t (*timer_time_ms)(void *context);                   // see retention_time
+    // See store_timer_removals_serial.
+    uint64_t (*timer_removals_serial)(void *context, struct bytes target);
 };
 
 struct leader_config {
@@ -110,6 +113,17 @@ void leader_hold(struct leader *leader, bool is_holding);
 
 // Whether the end of the term would leave the outcome of a request unknown.
 bool leader_has_judged(const struct leader *leader);
+
+// Returns the ms after which a timer needs a leader_turn, or UINT64_MAX if none does.
+uint64_t leader_deadline_ms(const struct leader *leader);
+
+// What this node has stored as a leader, since its start.
+struct timer_counts {
+    uint64_t set;
+    uint64_t cancelled;
+    uint64_t fired;
+};
+struct timer_counts leader_timer_counts(const struct leader *leader);
 
 // Takes back a read of `env.read`.
 void leader_read(struct leader *leader, struct read *read);

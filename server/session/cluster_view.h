@@ -43,6 +43,11 @@ struct cluster_view {
     atomic_bool is_leader; // stays true until the next leader has the requests of the other nodes
     atomic_bool is_coordinator; // stays true until the linked members have the last checkpoints
 
+    atomic_uint_fast64_t timers_overdue_ms; // how long the next timer has been due; 0: it is not
+    atomic_uint_fast64_t timers_set;        // these three: see struct timer_counts
+    atomic_uint_fast64_t timers_cancelled;
+    atomic_uint_fast64_t timers_fired;
+
     // what loops want to be woken for
     atomic_uint stable_readers;  // subscriptions in stable order, or with marks of the frontier
     atomic_uint replica_waiters; // produces that wait for other nodes

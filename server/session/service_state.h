@@ -118,6 +118,7 @@ enum read_owner {
     READ_OF_REISSUE,
     READ_OF_ROWS,
     READ_OF_RETENTION,
+    READ_OF_TIMERS,
 };
 enum append_owner {
     APPEND_OF_PRODUCE,

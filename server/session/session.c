@@ -66,6 +66,7 @@ static void answer_release(struct answer *answer)
         block_unref(answer->block);
         free(answer->page);
         break;
+    case REPLY_TIMERS:
     case REPLY_NAMESPACES:
         buffer_deinit(&answer->rows);
         break;

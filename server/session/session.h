@@ -38,6 +38,7 @@ struct answer {
     union {
         uint32_t versions_length; // NAMESPACES: `rows` ends with their versions, then their flags
         uint32_t detail;          // ERROR: enum error_detail
+        uint32_t next_length;     // TIMERS: `rows` ends with the continuation
     };
     uint32_t flags_length;
     union {
@@ -47,7 +48,7 @@ struct answer {
             struct block *block;      // EVENTS, STRAND
             struct number_page *page; // EVENTS that answer a PAGE; otherwise NULL
         };
-        struct buffer rows;              // NAMESPACES
+        struct buffer rows;              // NAMESPACES, TIMERS
         struct reply_version *version;   // VERSION
         struct produce_verdict *verdict; // NUMBERED; `code` bytes of results follow it
         struct call *call;               // the replies of the first loop

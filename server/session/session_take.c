@@ -57,6 +57,13 @@ static void fill_head(struct session *session, struct session_item *item)
         item->length = answer->block ? answer->block->length : 0;
         item->page = answer->page;
         return;
+    case REPLY_TIMERS:
+        head->timers.rows = bytes_of(answer->rows.data, answer->rows.length - answer->next_length);
+        head->timers.next =
+            answer->next_length == 0
+                ? bytes_of(NULL, 0)
+                : bytes_of(answer->rows.data + head->timers.rows.length, answer->next_length);
+        return;
     case REPLY_NAMESPACES:
         fill_namespaces(answer, head);
         return;

@@ -240,6 +240,8 @@ static int find_row(struct row_reader *reader, struct row_lookup *lookup)
         return find_from_time(&search, lookup);
     case ROW_PRODUCER:
         return find_producer(reader, lookup);
+    case ROW_TIMER: // needs the log
+        break;
     }
     return ERR_INVALID;
 }

@@ -9,6 +9,7 @@ struct disk_iterator;
 struct index;
 struct numbered_names;
 struct row_tail;
+struct timer_place;
 
 // --- The indexing thread -----------------------------------------------------------------------
 
@@ -99,3 +100,11 @@ int row_reader_versions(struct row_reader *reader, struct name_version *names,
 #define NAME_NUMBER_NONE UINT32_MAX
 int row_reader_name_numbers(struct row_reader *reader, const struct bytes *names, size_t count,
                             uint32_t *numbers_out) MUST_CHECK;
+
+// Finds the position in the newest FIRED record inside the vector, which may be NULL. Without such
+// a record it is zeros. The same errors.
+int row_reader_timer_position(struct row_reader *reader, const struct version_vector *inside,
+                              struct timer_place *position_out) MUST_CHECK;
+// Finds whether the timer has a CANCEL record. The same errors.
+int row_reader_timer_is_cancelled(struct row_reader *reader, struct event_id timer,
+                                  bool *is_cancelled_out) MUST_CHECK;

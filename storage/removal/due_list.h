@@ -10,8 +10,10 @@
 #define META_DUE_END "due0" // after all keys of the lists
 
 enum due_list {
-    DUE_REVISIT = 'r', // the sweep may be able to drop stubs of the chunk, or to merge it
-    DUE_TTL = 't',     // the time to live of one of its events ends (ttl_list.h)
+    DUE_REVISIT = 'r',    // the sweep may be able to drop stubs of the chunk, or to merge it
+    DUE_TTL = 't',        // the time to live of one of its events ends (ttl_list.h)
+    DUE_TIMER = 'w',      // one of its timers may have fired, or was cancelled
+    DUE_TIMER_NOTE = 'x', // one of its CANCEL or FIRED records may be superseded
 };
 
 struct due_entry {

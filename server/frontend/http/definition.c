@@ -70,7 +70,7 @@ int http_tuning_read(struct http *http, struct http_target *target, struct tunin
         uint32_t min;
         uint32_t max;
         number_reader *read;
-    } options[TUNING_OPTIONS] = {
+    } options[TUNING_FIRST_OPTIONS] = {
         [TUNING_CONCURRENCY] = {"concurrency", 1, GROUP_CONSUMERS_MAX, http_number_read},
         [TUNING_ATTEMPTS] = {"attempts", 0, INT32_MAX, http_number_read},
         [TUNING_ACK_WAIT] = {"ack-wait", 1, UINT32_MAX, http_duration_read},
@@ -78,7 +78,7 @@ int http_tuning_read(struct http *http, struct http_target *target, struct tunin
         [TUNING_RETRY_DELAY_MAX] = {"retry-delay-max", 1, INT32_MAX, http_duration_read},
     };
     struct tuning tuning = {0};
-    for (unsigned i = 0; i < TUNING_OPTIONS; i++) {
+    for (unsigned i = 0; i < TUNING_FIRST_OPTIONS; i++) {
         uint64_t value = UINT64_MAX;
         int err =
             options[i].read(http, target, options[i].name, options[i].min, options[i].max, &value);

@@ -355,6 +355,7 @@ static void record_stream(struct stream *stream, const struct session_item *item
     case REPLY_TAKEN:
     case REPLY_SETTLED:
     case REPLY_PENDING:
+    case REPLY_TIMERS:
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:
         break;

@@ -445,6 +445,7 @@ static void assert_same_fields(const struct request *a, const struct request *b)
     case REQUEST_EXTEND:
     case REQUEST_SETTLE:
     case REQUEST_PENDING:
+    case REQUEST_TIMERS:
         assert_same_other(a, b);
         return;
     }
@@ -738,6 +739,7 @@ static void assert_same_reply_fields(const struct reply *a, const struct reply *
     case REPLY_ACKED:
     case REPLY_SETTLED:
     case REPLY_PENDING:
+    case REPLY_TIMERS:
         assert_same_other_reply(a, b);
         return;
     case REPLY_SUBSCRIPTIONS:

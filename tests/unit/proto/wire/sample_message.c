@@ -501,6 +501,7 @@ static void sample_fields(struct sample *sample, struct request *request_out)
     case REQUEST_EXTEND:
     case REQUEST_SETTLE:
     case REQUEST_PENDING:
+    case REQUEST_TIMERS:
         sample_other(sample, request_out);
         return;
     }

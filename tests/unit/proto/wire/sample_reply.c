@@ -291,6 +291,7 @@ static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
     case REPLY_TAKEN:
     case REPLY_SETTLED:
     case REPLY_PENDING:
+    case REPLY_TIMERS:
         sample_other_reply(sample, reply_out);
         return;
     case REPLY_STATUS:
