@@ -208,6 +208,18 @@ paths:
             Remove the events after this time, or a little later. A line of JSON can have its own
             ttl_ms. A token needs the right to trim.
           schema: {$ref: "#/components/schemas/Duration"}
+        - name: delay
+          in: query
+          description: >-
+            Make a timer of each event, which appears after this time (at most ten years). This
+            needs a majority and one namespace. It goes with ttl, which counts from the firing, with
+            expect=any and with an idempotency key, but not with replicas, reply or a producer.
+          schema: {$ref: "#/components/schemas/Duration"}
+        - name: at
+          in: query
+          description: >-
+            Like delay, for a time in RFC 3339, or @ and Unix seconds. A past time fires at once.
+          schema: {type: string, examples: ["2026-11-21T10:00:00Z"]}
         - name: replicas
           in: query
           description: Wait until this many nodes have the events.
@@ -482,12 +494,86 @@ paths:
             schema: {$ref: "#/components/schemas/Part"}
       responses:
         "200":
-          description: The transaction has no events. Its conditions hold, and its trims are done.
+          description: The transaction has no events. Its conditions hold, and its other parts are done.
           content: &transacted {application/json: {schema: {$ref: "#/components/schemas/Transacted"}}}
         "201":
           description: A majority of the nodes has the events on disk.
           headers: *written
           content: *transacted
+        default: *problem
+
+  /timers:
+    get:
+      operationId: listTimers
+      summary: List a page of the waiting timers, by due time
+      description: A page may be short or empty. The list goes on until next is null.
+      parameters:
+        - name: namespace
+          in: query
+          description: Only timers whose namespace matches this pattern.
+          schema: {type: string, examples: [/orders/**]}
+        - name: from
+          in: query
+          description: The value of next in the previous page.
+          schema: {type: string, pattern: "^[0-9]+-[0-9]+\\.[0-9]+$", examples: [1795255200000-1042.2]}
+        - name: limit
+          in: query
+          description: The most timers in this page; 100 by default.
+          schema: {type: integer, minimum: 1, maximum: 1000}
+        - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: The page.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [timers, next]
+                properties:
+                  timers: {type: array, items: {$ref: "#/components/schemas/Timer"}}
+                  next: {type: [string, "null"]}
+        default: *problem
+  /timers/{id}:
+    parameters:
+      - {name: id, in: path, required: true, schema: {$ref: "#/components/schemas/Id"}}
+    get:
+      operationId: getTimer
+      summary: Get one waiting timer
+      description: A token that may only produce to its namespace gets no data and no attributes.
+      parameters:
+        - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: The timer.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Timer"}}}
+        default: *problem
+    delete:
+      operationId: cancelTimer
+      summary: Cancel a timer
+      description: >-
+        Needs a majority, and the right to produce to the timer's namespace. It can be repeated
+        safely: a cancelled timer is remembered until ten minutes after its due time.
+      parameters:
+        - $ref: "#/components/parameters/wait-for"
+        - $ref: "#/components/parameters/timeout"
+      responses:
+        "200":
+          description: The outcome.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [id, cancelled]
+                properties:
+                  id: {$ref: "#/components/schemas/Id"}
+                  cancelled: &cancelled
+                    type: boolean
+                    description: >-
+                      True if the timer never fires. False if it has fired, was erased or is unknown.
         default: *problem
 
   /event/{id}:
@@ -1520,7 +1606,7 @@ components:
         number: &integer {type: integer, format: int64}
         ttl_ms: *integer
         parent: &id_or_null {anyOf: [*id, {type: "null"}]}
-        attributes:
+        attributes: &attributes
           description: A repeated attribute has a list of values.
           type: [object, "null"]
           additionalProperties:
@@ -1532,6 +1618,21 @@ components:
         cursor: &cursor {$ref: "#/components/schemas/Cursor"}
         attempt: {type: integer, format: int64, description: Only in leased events.}
         lease: {type: string, description: Only in leased events.}
+    Timer:
+      description: A waiting timer, with the event that it will store.
+      type: object
+      required: [id, namespace, due, numbered, parent, attributes]
+      properties:
+        id: *id
+        namespace: *name
+        due: *timestamp
+        numbered: {type: boolean, description: The event will get a number.}
+        ttl_ms: *integer
+        cut: {type: boolean, description: The data is not complete. A list has at most 1 KiB of it.}
+        parent: *id_or_null
+        attributes: *attributes
+        data: {type: string}
+        data_base64: {type: string, description: Replaces data if the bytes are not UTF-8.}
     NewEvent:
       description: >-
         One line of the body. Lines that were read from weir are accepted too. Without a namespace,
@@ -1633,13 +1734,17 @@ components:
         number: *integer
         timestamp: *timestamp
         repeated: {type: boolean, description: An earlier request has stored the events.}
+        timer: &timer {type: string, description: "With delay or at, the id of the first timer."}
+        due: &due {type: string, format: date-time, description: Of the timers; absent in a repeat.}
         mixed: &mixed {type: boolean, description: Plain events went to a numbered namespace.}
         remark: {type: string, description: "The events are stored, but something may be wrong."}
     Part:
       description: >-
         A numbered append has namespace, expect and events. A condition has namespace and expect.
         Plain events have no expect. A trim has namespace and trim. Each plain event may have its
-        own namespace. A part with expect and an empty list of events is a condition.
+        own namespace. A part with expect and an empty list of events is a condition. Timers
+        have namespace, events, and delay or at; they can only expect any. A cancel has namespace
+        and cancel, and never fails the transaction.
       type: object
       additionalProperties: false
       properties:
@@ -1651,6 +1756,9 @@ components:
           description: They must not have id, timestamp or number.
           type: array
           items: {$ref: "#/components/schemas/NewEvent"}
+        delay: {$ref: "#/components/schemas/Duration"}
+        at: {type: string, format: date-time}
+        cancel: {$ref: "#/components/schemas/Id"}
         trim:
           type: object
           minProperties: 1
@@ -1688,6 +1796,9 @@ components:
               count: *integer
               version: {type: [integer, "null"], format: int64, description: "With expect, the version after the part."}
               removed: {type: integer, format: int64, description: "With trim, the number of removed events."}
+              timer: *timer
+              due: *due
+              cancelled: *cancelled
     Removed:
       description: >-
         The members in unreached serve the events until they have applied the removal. The fields
@@ -1700,6 +1811,7 @@ components:
         bytes: *integer
         at_least: {type: boolean, description: Counting stopped early or the node lags.}
         unreached: {type: array, items: *integer, description: Members without the removal.}
+        timers: {type: integer, format: int64, description: The waiting timers that go too.}
         dry_run: {type: boolean}
         now: {type: boolean}
         namespace: {type: [string, "null"]}

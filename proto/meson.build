@@ -157,6 +157,7 @@ text_library = static_library(
     'text/parse.c',
     'text/status_json.c',
     'text/subscription_json.c',
+    'text/timer_time.c',
     'text/transaction_json.c',
   ),
   dependencies: [model, dependency('jansson')],

@@ -214,27 +214,24 @@ static int append_head(struct buffer *out, const struct event_text *text, uint32
     return 0;
 }
 
-int event_text_begin(struct event_text *text, struct event_id id, uint64_t timestamp_ms,
-                     uint32_t attempt, const struct event *event, struct buffer *out)
+static inline bool is_readable(const struct event *event)
 {
-    size_t before = out->length;
     struct bytes attributes = event->attributes;
     size_t count;
-    if (!is_text(event->name) ||
-        (attributes.length > 0 && attributes_begin(&attributes, &count) != 0)) {
-        return ERR_CORRUPT;
-    }
-    set_id(text, id);
-    set_timestamp(text, timestamp_ms);
+    return is_text(event->name) &&
+           (attributes.length == 0 || attributes_begin(&attributes, &count) == 0);
+}
+
+// Appends the attributes and the key of the data. After an error, `out` has the length `before`.
+static inline int begin_data(struct event_text *text, const struct event *event, size_t before,
+                             struct buffer *out)
+{
     text->offset = 0;
     text->is_base64 = !is_text(event->data);
     text->is_embedded = text->embeds_json && !text->is_base64 && json_can_embed(event->data);
     text->embed = (struct json_embed){0};
-    int err = append_head(out, text, attempt, event);
-    if (err == 0) {
-        err = event->attributes.length == 0 ? json_append(out, "null")
-                                            : append_attributes(out, event);
-    }
+    int err =
+        event->attributes.length == 0 ? json_append(out, "null") : append_attributes(out, event);
     if (err == 0) {
         err = text->is_embedded ? json_append(out, ",\"data\":")
               : text->is_base64 ? json_append(out, ",\"data_base64\":\"")
@@ -245,6 +242,57 @@ int event_text_begin(struct event_text *text, struct event_id id, uint64_t times
         return err;
     }
     return EVENT_TEXT_MORE;
+}
+
+int event_text_begin(struct event_text *text, struct event_id id, uint64_t timestamp_ms,
+                     uint32_t attempt, const struct event *event, struct buffer *out)
+{
+    size_t before = out->length;
+    if (!is_readable(event)) {
+        return ERR_CORRUPT;
+    }
+    set_id(text, id);
+    set_timestamp(text, timestamp_ms);
+    int err = append_head(out, text, attempt, event);
+    return err != 0 ? err : begin_data(text, event, before, out);
+}
+
+// Text that was cut inside a character would be shown as base64.
+static struct bytes without_cut_character(struct bytes data)
+{
+    for (size_t cut = 0; cut < PIECE_BYTES_MIN && cut < data.length; cut++) {
+        if (is_text(bytes_of(data.data, data.length - cut))) {
+            return bytes_of(data.data, data.length - cut);
+        }
+    }
+    return data;
+}
+
+int event_text_begin_timer(struct event_text *text, struct timer_row *timer, struct buffer *out)
+{
+    struct event *event = &timer->event;
+    size_t before = out->length;
+    if (!is_readable(event)) {
+        return ERR_CORRUPT;
+    }
+    int err = buffer_reserve(out, HEAD_BYTES_MAX + JSON_TEXT_ROOM(event->name.length));
+    if (err != 0) {
+        return err;
+    }
+    set_id(text, timer->place.id);
+    set_timestamp(text, timer->place.due_ms);
+    uint8_t *to = put(put(out->data + out->length, "{\"id\":\""), text->id_text);
+    to = json_put_text(put(to, "\",\"namespace\":\""), event->name);
+    to = put(put(to, "\",\"due\":\""), text->timestamp_text);
+    to = put(to, timer->is_numbered ? "\",\"numbered\":true" : "\",\"numbered\":false");
+    to = timer->ttl_ms > 0 ? put_number(to, ",\"ttl_ms\":", timer->ttl_ms) : to;
+    if (timer->is_cut) {
+        to = put(to, ",\"cut\":true");
+        event->data = without_cut_character(event->data);
+    }
+    to = put_parent(put(to, ",\"parent\":"), event_parent(event));
+    out->length = (size_t)(put(to, ",\"attributes\":") - out->data);
+    return begin_data(text, event, before, out);
 }
 
 // How much of what is left goes into a piece that is not the last.

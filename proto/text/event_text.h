@@ -8,6 +8,7 @@
 #pragma once
 
 #include "proto/model/event.h"
+#include "proto/model/timer.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json_embed.h"
 
@@ -32,6 +33,10 @@ enum { EVENT_TEXT_MORE = 1 };
 // name or the attributes cannot be read, ERR_MEMORY: `out` is as it was.
 int event_text_begin(struct event_text *text, struct event_id id, uint64_t timestamp_ms,
                      uint32_t attempt, const struct event *event, struct buffer *out) MUST_CHECK;
+
+// The same for a waiting timer. It shortens cut data to whole characters.
+int event_text_begin_timer(struct event_text *text, struct timer_row *timer,
+                           struct buffer *out) MUST_CHECK;
 
 // Appends up to `bytes_max` bytes of the data (4 at least), each as up to six bytes of text, and
 // behind the last of them the end of the line. `data` is that of the event, whole.

@@ -2,7 +2,7 @@
 // whole transaction is built, and memory is that of the request plus that of one event.
 //
 // Whatever could silently weaken a condition is refused: an unknown or repeated key, a null for
-// `expect`, and an expectation beside a trim.
+// `expect` or for the time of a timer, and an expectation beside a trim.
 
 #include "proto/text/transaction_json.h"
 
@@ -16,6 +16,7 @@
 #include "proto/text/event_json.h"
 #include "proto/text/json_scan.h"
 #include "proto/text/parse.h"
+#include "proto/text/timer_time.h"
 
 enum { SHOWN_BYTES_MAX = 60 }; // of a name or key in a message
 
@@ -25,6 +26,9 @@ struct members {
     struct bytes expect;
     struct bytes events;
     struct bytes trim;
+    struct bytes delay;
+    struct bytes at;
+    struct bytes cancel;
 };
 
 struct parts_reader {
@@ -65,6 +69,12 @@ static bool is_absent(struct bytes value)
     return value.data == NULL || is_text(value, "null");
 }
 
+// Returns the inside of a string, with its escapes. Any other value gives no bytes.
+static struct bytes inside_of(struct bytes value)
+{
+    return value.data[0] == '"' ? bytes_of(value.data + 1, value.length - 2) : bytes_of(NULL, 0);
+}
+
 static bool read_number(struct bytes value, uint64_t *number_out)
 {
     char text[24] = "";
@@ -103,7 +113,7 @@ static int parse_event(struct event_json *event, struct bytes json, struct reaso
     return outcome;
 }
 
-static int read_event(struct parts_reader *reader, struct bytes json, bool is_numbered,
+static int read_event(struct parts_reader *reader, struct bytes json, enum step_kind kind,
                       struct reason *reason)
 {
     struct event_json *event = &reader->event;
@@ -115,9 +125,10 @@ static int read_event(struct parts_reader *reader, struct bytes json, bool is_nu
     if (name.length == 0) {
         return reason_set(reason, ERR_INVALID, "missing namespace, in the event or in its part");
     }
-    if (is_numbered && !bytes_equal(name, buffer_bytes(&reader->name))) {
+    if (kind != PART_PLAIN && !bytes_equal(name, buffer_bytes(&reader->name))) {
         return reason_set(reason, ERR_INVALID,
-                          "a part with expect has one namespace; give this event its own part");
+                          "a part with %s has one namespace; give this event its own part",
+                          kind == PART_TIMER ? "delay or at" : "expect");
     }
     buffer_clear(&reader->attributes);
     if (event->attributes_count > 0 || !event_id_is_none(event->parent) || event->ttl_ms != 0) {
@@ -147,7 +158,7 @@ static int read_events(struct parts_reader *reader, struct bytes array, struct s
     struct bytes json;
     while (json_items_next(&items, &no_name, &json)) {
         step->count++;
-        int err = read_event(reader, json, step->kind == PART_APPEND, reason);
+        int err = read_event(reader, json, step->kind, reason);
         if (err != 0) {
             const struct reason why = *reason;
             reader->at = json.data;
@@ -172,11 +183,15 @@ static int find_members(struct bytes part, struct members *members, struct reaso
                                : is_key(key, "\"expect\"")  ? &members->expect
                                : is_key(key, "\"events\"")  ? &members->events
                                : is_key(key, "\"trim\"")    ? &members->trim
+                               : is_key(key, "\"delay\"")   ? &members->delay
+                               : is_key(key, "\"at\"")      ? &members->at
+                               : is_key(key, "\"cancel\"")  ? &members->cancel
                                                             : NULL;
         if (member == NULL) {
-            return reason_set(reason, ERR_INVALID,
-                              "unknown key %.*s (known: namespace, expect, events, trim)",
-                              shown_length(key), (const char *)key.data);
+            return reason_set(
+                reason, ERR_INVALID,
+                "unknown key %.*s (known: namespace, expect, events, trim, delay, at, cancel)",
+                shown_length(key), (const char *)key.data);
         }
         if (member->data != NULL) {
             return reason_set(reason, ERR_INVALID, "duplicate key %.*s", shown_length(key),
@@ -265,16 +280,84 @@ static int read_plain(struct parts_reader *reader, const struct members *members
     return err;
 }
 
+// Some encoders write the + of a zone as an escape.
+static int read_time(const struct members *members, struct step *step, struct reason *reason)
+{
+    bool is_delay = members->delay.data != NULL;
+    struct bytes value = is_delay ? members->delay : members->at;
+    struct buffer text = {0};
+    if (value.data[0] == '"' && json_append_unescaped(&text, value) == ERR_MEMORY) {
+        buffer_deinit(&text);
+        return ERR_MEMORY;
+    }
+    struct reason why;
+    int err = is_delay ? timer_delay_parse(buffer_bytes(&text), &step->number, &why)
+                       : timer_time_parse(buffer_bytes(&text), &step->time_ms, &why);
+    buffer_deinit(&text);
+    if (err != 0) {
+        return reason_set(reason, err, "%s is %.*s, %s", is_delay ? "delay" : "at",
+                          shown_length(value), (const char *)value.data, why.text);
+    }
+    return 0;
+}
+
+static int read_timer(struct parts_reader *reader, const struct members *members, struct step *step,
+                      struct reason *reason)
+{
+    if (members->delay.data != NULL && members->at.data != NULL) {
+        return reason_set(reason, ERR_INVALID, "give either delay or at");
+    }
+    if (!is_absent(members->trim)) {
+        return reason_set(reason, ERR_INVALID, "a trim cannot have delay or at");
+    }
+    if (members->expect.data != NULL && !is_text(members->expect, "\"any\"")) {
+        return reason_set(reason, ERR_INVALID,
+                          "a timer fires later, so it can only expect \"any\"; give a condition "
+                          "its own part");
+    }
+    step->kind = PART_TIMER;
+    step->expect = members->expect.data != NULL ? EXPECT_ANY : EXPECT_NO_NUMBER;
+    int err = read_time(members, step, reason);
+    if (err == 0) {
+        err = read_events(reader, members->events, step, reason);
+    }
+    return err != 0 ? err : part_check(step, reason);
+}
+
+static int read_cancel(const struct members *members, struct step *step, struct reason *reason)
+{
+    if (members->expect.data != NULL || members->delay.data != NULL || members->at.data != NULL ||
+        !is_absent(members->events) || !is_absent(members->trim)) {
+        return reason_set(reason, ERR_INVALID,
+                          "a cancel has only a namespace; give the other keys their own part");
+    }
+    struct event_id id;
+    if (event_id_parse(inside_of(members->cancel), &id, NULL) != 0) {
+        return reason_set(reason, ERR_INVALID, "cancel is %.*s, not a string with a timer's id",
+                          shown_length(members->cancel), (const char *)members->cancel.data);
+    }
+    *step = part_cancel_of(step->name, id);
+    return 0;
+}
+
 static int read_step(struct parts_reader *reader, const struct members *members, struct step *step,
                      struct reason *reason)
 {
     bool is_trim = !is_absent(members->trim);
-    if (!is_trim && members->expect.data == NULL) {
+    bool is_timer = members->delay.data != NULL || members->at.data != NULL;
+    bool is_cancel = members->cancel.data != NULL;
+    if (!is_trim && !is_timer && !is_cancel && members->expect.data == NULL) {
         return read_plain(reader, members, step, reason);
     }
     step->name = buffer_bytes(&reader->name);
     if (step->name.length == 0) {
         return reason_set(reason, ERR_INVALID, "missing namespace");
+    }
+    if (is_cancel) {
+        return read_cancel(members, step, reason);
+    }
+    if (is_timer) {
+        return read_timer(reader, members, step, reason);
     }
     return is_trim ? read_trim(members, step, reason)
                    : read_numbered(reader, members, step, reason);
@@ -443,6 +526,18 @@ static void write_first(struct json_writer *to, struct event_id id, uint64_t num
     }
 }
 
+void transaction_json_write_timer(struct json_writer *to, struct event_id id, uint64_t due_ms)
+{
+    char text[EVENT_ID_TEXT_LENGTH + 1];
+    event_id_format(id, text);
+    json_write_format(to, ",\"timer\":\"%s\"", text);
+    if (due_ms > 0) {
+        char time[TIMESTAMP_TEXT_LENGTH + 1];
+        timestamp_format(due_ms, time);
+        json_write_format(to, ",\"due\":\"%s\"", time);
+    }
+}
+
 static void write_part(struct json_writer *to, const struct part_result *result)
 {
     enum step_kind kind = result->part.kind;
@@ -456,6 +551,10 @@ static void write_part(struct json_writer *to, const struct part_result *result)
     }
     if (part_kind_is_trim(kind)) {
         json_write_format(to, ",\"removed\":%" PRIu64, result->removed);
+    } else if (kind == PART_TIMER) {
+        transaction_json_write_timer(to, result->first, result->due_ms);
+    } else if (kind == PART_CANCEL) {
+        json_write_format(to, ",\"cancelled\":%s", result->is_cancelled ? "true" : "false");
     }
     json_write(to, "}");
 }

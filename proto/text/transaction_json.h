@@ -29,3 +29,6 @@ int transaction_json_read(struct transaction_json *transaction, struct bytes tex
 typedef bool part_result_source(void *context, struct part_result *result_out);
 void transaction_json_write_result(struct json_writer *to, const struct produce_verdict *verdict,
                                    part_result_source *next, void *context);
+
+// Writes the members "timer" and, unless `due_ms` is 0, "due", each after a comma.
+void transaction_json_write_timer(struct json_writer *to, struct event_id id, uint64_t due_ms);

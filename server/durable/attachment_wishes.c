@@ -98,7 +98,9 @@ static enum wire_error check_definition(const struct subscription_definition *de
     }
     for (uint32_t i = 0; i < definition->entries_count; i++) {
         if (namespace_is_hidden(definition->entries[i].text)) {
-            reason_set(reason, 0, "no subscription may have events of " ACCESS_NAMESPACE);
+            reason_set(reason, 0,
+                       "no subscription may have events of " ACCESS_NAMESPACE
+                       ", or the records of timers");
             return WIRE_DENIED;
         }
     }

@@ -356,7 +356,7 @@ static bool covers(const struct session *session, const struct filter *filter,
     bool is_exact;
     struct bytes prefix = glob_prefix(glob, &is_exact);
     const struct rights_list *within = filter_within(filter); // of parked events
-    if ((is_exact && namespace_is_hidden(prefix)) ||
+    if ((is_exact && namespace_is_hidden(prefix)) || namespace_is_timer(prefix) ||
         (session->derived && namespace_is_system(prefix))) {
         return false;
     }
@@ -388,7 +388,8 @@ static int refuse_filter(const struct session *session, struct reason *reason)
     struct buffer names = {0};
     if (!session->rights) {
         return reason_set(reason, ERR_DENIED,
-                          "events of " ACCESS_NAMESPACE " are for members only: use weir access");
+                          "events of " ACCESS_NAMESPACE " are for members only: use weir access. "
+                          "So are the records of timers: use weir timers");
     }
     int err = access_append_entries(session, ", ", &names);
     bool is_short = err == 0 && names.length > 0 && names.length <= REASON_LENGTH_MAX / 2;

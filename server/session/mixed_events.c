@@ -15,6 +15,12 @@ uint32_t mixed_events_remark(struct service *service, struct bytes events)
     return numbered_names_note_plain(names, events) ? REMARK_MIXED : 0;
 }
 
+static bool is_plain(const struct step *step)
+{
+    return step->kind == PART_PLAIN ||
+           (step->kind == PART_TIMER && step->expect == EXPECT_NO_NUMBER);
+}
+
 // Returns whether any step has plain events.
 static bool add_appended_names(struct numbered_names *names, const struct numbered_request *request)
 {
@@ -25,7 +31,7 @@ static bool add_appended_names(struct numbered_names *names, const struct number
         struct step step;
         int err = step_next(&steps, &step);
         assert(err == 0);
-        has_plain |= step.kind == PART_PLAIN;
+        has_plain |= is_plain(&step);
         if (step.kind == PART_APPEND ||
             (step.kind == STEP_APPEND && step_result_at(results, i).outcome == STEP_DONE)) {
             numbered_names_add(names, step.name);
@@ -47,7 +53,7 @@ static uint32_t remark_on_parts(struct service *service, struct bytes steps, str
             event_next_trusted(&events, &event);
         }
         own.length -= events.length;
-        remarks |= part.kind == PART_PLAIN ? mixed_events_remark(service, own) : 0;
+        remarks |= is_plain(&part) ? mixed_events_remark(service, own) : 0;
     }
     return remarks;
 }
@@ -68,6 +74,6 @@ uint32_t mixed_events_remark_on_verdict(struct service *service,
         numbered_names_add(names, request->name);
         return 0;
     }
-    bool is_plain = request->conditions.expect == EXPECT_NO_NUMBER;
-    return is_plain ? mixed_events_remark(service, request->events) : 0;
+    bool has_plain = request->conditions.expect == EXPECT_NO_NUMBER;
+    return has_plain ? mixed_events_remark(service, request->events) : 0;
 }

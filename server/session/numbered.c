@@ -47,6 +47,20 @@ static bool has_numbered_format(struct session *session, uint64_t id, bool is_ba
     return true;
 }
 
+// As has_numbered_format, for the parts of a transaction.
+static bool has_format_for_parts(struct session *session, uint64_t id, struct bytes steps)
+{
+    const struct cluster_view *view = &session->service->node->view;
+    if (atomic_load_explicit(&view->format, memory_order_relaxed) >= FORMAT_TIMERS ||
+        !transaction_has_timers(steps)) {
+        return true;
+    }
+    session_refuse_produce(session, id, WIRE_NEEDS_UPGRADE,
+                           "nothing was stored: timers need format 4; run `weir cluster upgrade`");
+    produces_break_pipeline(session);
+    return false;
+}
+
 // Answers the request and returns NULL if there is no memory.
 static struct numbered_request *request_new(struct session *session, uint64_t id,
                                             struct slab_source *slabs, size_t length)
@@ -150,7 +164,7 @@ static struct slab_source *slabs_for(struct session *session,
 static void submit_produce(struct session *session, uint64_t id,
                            const struct request_numbered *numbered)
 {
-    if (!accepts_produce(session, id)) {
+    if (!accepts_produce(session, id) || !has_format_for_parts(session, id, numbered->steps)) {
         return;
     }
     const struct produce_input input = {

@@ -39,6 +39,8 @@ static void query_free(struct query *query)
         page_read_deinit(&query->page);
     } else if (query->kind == REQUEST_LAST) {
         last_read_deinit(&query->last);
+    } else if (query->kind == REQUEST_TIMERS) {
+        timers_read_deinit(&query->timers);
     }
     free(query);
 }
@@ -290,6 +292,11 @@ static void query_succeeded(struct query *query)
         page_completed(query);
     } else if (query->kind == REQUEST_VERSION) {
         answer_version(query);
+    } else if (query->kind == REQUEST_TIMERS && timers_read_continues(&query->timers)) {
+        query_launch(query);
+    } else if (query->kind == REQUEST_TIMERS) {
+        timers_read_answer(&query->timers, query->session, query->id);
+        query_end(query);
     } else if (query->kind == REQUEST_NEIGHBOR && !query->read.done) {
         query_launch(query); // a long way without a match
     } else if (query->kind == REQUEST_STRAND && !(query->session->features & FEATURE_GONE) &&

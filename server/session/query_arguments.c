@@ -1,6 +1,7 @@
 #include "server/session/query_arguments.h"
 
 #include "proto/base/limits.h"
+#include "proto/model/timer.h"
 
 const char *query_check_arguments(const struct request *request, enum wire_error *code_out)
 {
@@ -19,8 +20,17 @@ const char *query_check_arguments(const struct request *request, enum wire_error
          request->namespaces.after_name.length > NAMESPACE_BYTES_MAX)) {
         return "a page has at most 1000 namespaces, and starts after a name of at most 1024 bytes";
     }
+    if (request->kind == REQUEST_TIMERS && request->timers.rows_max > TIMERS_PAGE_MAX) {
+        return "a page has at most 1000 timers";
+    }
+    if (request->kind == REQUEST_TIMERS && request->timers.from.length != 0 &&
+        request->timers.from.length != TIMER_PLACE_LENGTH) {
+        return "a list of timers can only continue with the value that its previous page gave";
+    }
     struct event_id id = {.counter = 1, .actor = 1};
-    if (request->kind == REQUEST_GET) {
+    if (request->kind == REQUEST_TIMERS && request->timers.which == TIMERS_SHOW) {
+        id = request->timers.id;
+    } else if (request->kind == REQUEST_GET) {
         id = request->get.event;
     } else if (request->kind == REQUEST_NEIGHBOR && request->neighbor.which != NEIGHBOR_FIRST) {
         id = request->neighbor.event;

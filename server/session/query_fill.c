@@ -61,6 +61,10 @@ int query_fill(struct query *query, const struct request *request, struct reason
         return version_lookup_prepare(&query->version, &query->read, session, &request->version,
                                       reason);
     }
+    if (request->kind == REQUEST_TIMERS) {
+        return timers_read_prepare(&query->timers, &query->read, &query->filter, session,
+                                   &request->timers, reason);
+    }
     if (request->kind == REQUEST_PAGE) {
         return fill_page(query, &request->page, reason);
     }

@@ -4,6 +4,7 @@
 #include "proto/model/request.h"
 #include "server/session/last_read.h"
 #include "server/session/page_read.h"
+#include "server/session/timers_read.h"
 #include "server/session/version_lookup.h"
 #include "server/session/waiter.h"
 
@@ -17,7 +18,7 @@ struct query {
     bool is_running;
     struct waiter waiter;
     struct read read;
-    struct filter *filter;  // NULL for GET, STRAND and VERSION
+    struct filter *filter;  // NULL for GET, STRAND, VERSION and a single timer
     uint64_t gone_serial;   // when the bounds were set
     uint32_t restarts;      // LAST, PAGE, NEIGHBOR
     uint64_t as_of_serial;  // the same; see gone_view_pin
@@ -28,6 +29,7 @@ struct query {
         struct version_lookup version;
         struct page_read page;
         struct last_read last;
+        struct timers_query timers;
         struct event_id neighbor; // where the search begins
     };
 };

@@ -33,6 +33,23 @@ static void fill_namespaces(const struct answer *answer, struct reply *head)
     }
 }
 
+static void fill_timers(const struct answer *answer, struct reply *head)
+{
+    size_t length = answer->rows.length - answer->next_length;
+    head->timers.rows = bytes_of(answer->rows.data, length);
+    head->timers.next =
+        bytes_of(answer->next_length > 0 ? answer->rows.data + length : NULL, answer->next_length);
+}
+
+static void fill_error(const struct answer *answer, struct reply *head)
+{
+    head->error.code = answer->code;
+    head->error.detail = answer->detail;
+    head->error.has_part = answer->part_plus_1 > 0;
+    head->error.part = answer->part_plus_1 > 0 ? answer->part_plus_1 - 1 : 0;
+    head->error.text = bytes_of_text(answer->text ? answer->text : "");
+}
+
 static void fill_head(struct session *session, struct session_item *item)
 {
     const struct answer *answer = &session->taken;
@@ -58,11 +75,7 @@ static void fill_head(struct session *session, struct session_item *item)
         item->page = answer->page;
         return;
     case REPLY_TIMERS:
-        head->timers.rows = bytes_of(answer->rows.data, answer->rows.length - answer->next_length);
-        head->timers.next =
-            answer->next_length == 0
-                ? bytes_of(NULL, 0)
-                : bytes_of(answer->rows.data + head->timers.rows.length, answer->next_length);
+        fill_timers(answer, head);
         return;
     case REPLY_NAMESPACES:
         fill_namespaces(answer, head);
@@ -89,11 +102,7 @@ static void fill_head(struct session *session, struct session_item *item)
         return;
     case REPLY_ERROR:
         item->is_plain_only = answer->remarks != 0;
-        head->error.code = answer->code;
-        head->error.detail = answer->detail;
-        head->error.has_part = answer->part_plus_1 > 0;
-        head->error.part = answer->part_plus_1 > 0 ? answer->part_plus_1 - 1 : 0;
-        head->error.text = bytes_of_text(answer->text ? answer->text : "");
+        fill_error(answer, head);
         return;
     case REPLY_PONG:
         head->reach = readiness_reach(session->service);

@@ -8,7 +8,9 @@
 #include "proto/model/error_text.h"
 #include "proto/model/namespace.h"
 #include "proto/model/rights.h"
+#include "proto/model/timer.h"
 #include "proto/model/transaction.h"
+#include "server/session/service.h"
 
 struct parts_check {
     struct service *service;
@@ -20,6 +22,7 @@ struct parts_check {
     struct bytes steps; // the rest
     struct bytes events;
     uint32_t events_count;
+    size_t timers_count;
     struct bytes first_name; // of the first event
 };
 
@@ -38,6 +41,12 @@ static enum wire_error check_rights(const struct step *part, const struct rights
     }
     if (part_kind_is_trim(part->kind) && !rights_cover_name(&rights->trim, part->name)) {
         reason_set(why, 0, "this token has no right to trim it: ask an administrator for it");
+        return WIRE_DENIED;
+    }
+    if (part->kind == PART_CANCEL && !rights_cover_name(&rights->produce, part->name)) {
+        reason_set(why, 0,
+                   "cancelling a timer needs the right to produce to its namespace, which this "
+                   "token lacks: ask an administrator for it");
         return WIRE_DENIED;
     }
     if (part->kind == PART_CHECK && !rights_cover_name(&rights->produce, part->name) &&
@@ -81,15 +90,19 @@ static enum wire_error take_events(struct parts_check *check, const struct step 
         if (is_first) {
             check->first_name = event.name;
         }
-        if (part->kind == PART_APPEND && !bytes_equal(event.name, part->name)) {
+        bool is_timer = part->kind == PART_TIMER;
+        if (part->kind != PART_PLAIN && !bytes_equal(event.name, part->name)) {
             reason_set(why, 0,
-                       "event %u has another namespace; with an expectation, each namespace needs "
-                       "a part of its own",
-                       i + 1);
+                       "event %u has another namespace; with %s, each namespace needs a %s of its "
+                       "own",
+                       i + 1, is_timer ? "a timer" : "an expectation",
+                       is_timer ? "request or part" : "part");
             return WIRE_INVALID_ARGUMENT;
         }
-        bool needs_room = part->kind == PART_APPEND || (is_first && check->has_key);
-        if (needs_room && event.attributes.length > 0 && event_check_room(&event, &room)) {
+        check->timers_count += is_timer;
+        bool needs_room = part->kind != PART_PLAIN || (is_first && check->has_key);
+        if (needs_room && event.attributes.length > 0 &&
+            (is_timer ? timer_check(&event, &room) : event_check_room(&event, &room))) {
             reason_set(why, 0, "event %u: %s", i + 1, room.text);
             return WIRE_TOO_LARGE;
         }
@@ -128,12 +141,17 @@ static enum wire_error check_part(struct parts_check *check, uint32_t index, str
     if (part_check(part_out, why)) {
         return has_bad_name(part_out) ? WIRE_INVALID_NAMESPACE : WIRE_INVALID_ARGUMENT;
     }
+    if (part_out->kind == PART_TIMER &&
+        part_out->time_ms > service_wall_ms(check->service) + TIMER_AHEAD_MS_MAX) {
+        reason_set(why, 0, "a timer can be at most " TIMER_AHEAD_TEXT " ahead");
+        return WIRE_INVALID_ARGUMENT;
+    }
     enum wire_error error = check_rights(part_out, input->rights, why);
     if (!error && part_out->count > 0) {
         error = check_events(check, part_out, why);
     }
-    size_t length =
-        input->steps.length - check->steps.length + input->events.length - check->events.length;
+    size_t length = input->steps.length - check->steps.length + input->events.length -
+                    check->events.length + check->timers_count * TIMER_GROWTH_BYTES;
     if (!error && length > NUMBERED_BYTES_MAX) {
         reason_set(why, 0, "a transaction has at most %zu bytes; split it",
                    (size_t)NUMBERED_BYTES_MAX);
@@ -152,9 +170,13 @@ static enum wire_error check_parts(struct parts_check *check, struct produce_dra
         if (error) {
             draft->has_bad_part = true;
             draft->bad_part = draft->steps_count;
-            bool tells_outcome = error_text_tells_outcome(why.text);
-            part_reason(reason, 0, draft->bad_part, transaction_count_parts(check->input->steps),
-                        part.name, "%s%s", why.text, tells_outcome ? "" : ". Nothing was stored");
+            const char *end = error_text_tells_outcome(why.text) ? "" : ". Nothing was stored";
+            uint32_t count = transaction_count_parts(check->input->steps);
+            if (count == 1 && part_kind_is_timer(part.kind)) { // its sender may know of no parts
+                reason_set(reason, 0, "%s%s", why.text, end);
+            } else {
+                part_reason(reason, 0, draft->bad_part, count, part.name, "%s%s", why.text, end);
+            }
             return error;
         }
     }

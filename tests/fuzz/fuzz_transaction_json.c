@@ -16,7 +16,8 @@ static void check_parts(const struct transaction_json *transaction)
         struct step step;
         int err = step_next(&steps, &step);
         assert(err == 0);
-        assert((step.count > 0) == (step.kind == PART_APPEND || step.kind == PART_PLAIN));
+        assert((step.count > 0) ==
+               (step.kind == PART_APPEND || step.kind == PART_PLAIN || step.kind == PART_TIMER));
         for (uint64_t left = step.count; left > 0; left--) {
             struct event event;
             event_next_trusted(&events, &event);

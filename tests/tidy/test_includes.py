@@ -71,7 +71,7 @@ TABLE = {
     "server/delivery": MODEL + ["storage/store.h"],
     "server/session": MODEL
     + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h", "server/delivery/"]
-    + ["storage/causal/relayed_events.h"]
+    + ["storage/causal/relayed_events.h", "storage/timers_query.h"]
     + ["storage/numbered_names.h"],  # a produce asks it without a read
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]

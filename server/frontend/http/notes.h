@@ -13,6 +13,7 @@ enum note {
     NOTE_CLOUD = 1 << 6,
     NOTE_DOT = 1 << 7,
     NOTE_MIXED = 1 << 8,
+    NOTE_TIMER = 1 << 9,
 };
 
 // Returns NOTE_NO_SLASH and NOTE_DOT as they apply to a namespace, which may be empty.

@@ -1,9 +1,11 @@
 // POST: all events of a body are one produce. The service copies the events, so only the request's
-// conditions and some notes for the answer are kept here.
+// conditions and some notes for the answer are kept here. Timers are a transaction of one part.
 
 #include <inttypes.h>
 
+#include "proto/model/namespace.h"
 #include "proto/text/calendar.h"
+#include "proto/text/transaction_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/body.h"
 #include "server/frontend/http/conditions.h"
@@ -29,6 +31,7 @@ static unsigned notes_of(const struct produce_options *options, const struct htt
 {
     bool has_count = options->has_split || options->format != BODY_EVENT;
     return (has_count ? NOTE_COUNT : 0u) | (options->replicas > 0 ? NOTE_REPLICAS : 0u) |
+           (produce_options_set_timers(options) ? NOTE_TIMER : 0u) |
            (body->resembles == BODY_LINES ? NOTE_LINES : 0u) |
            (body->resembles == BODY_ARRAY ? NOTE_ARRAY : 0u) |
            (body->resembles == BODY_CLOUD_EVENTS ? NOTE_CLOUD : 0u) | notes_of_names(options, body);
@@ -38,7 +41,7 @@ static struct request request_of(const struct http *http, const struct produce_o
                                  const struct http_body *body)
 {
     const struct http_conditions *conditions = http->kept;
-    if (conditions != NULL) {
+    if (conditions != NULL || produce_options_set_timers(options)) {
         return (struct request){
             .kind = REQUEST_NUMBERED,
             .id = http->request_id,
@@ -46,7 +49,8 @@ static struct request request_of(const struct http *http, const struct produce_o
                          .last_id = options->last_id,
                          .events_count = body->count,
                          .events = buffer_bytes(&body->events),
-                         .conditions = conditions->asked},
+                         .conditions = conditions != NULL ? conditions->asked
+                                                          : (struct produce_conditions){0}},
         };
     }
     return (struct request){
@@ -71,6 +75,38 @@ static bool may_be_empty(const struct produce_options *options,
                                    conditions->asked.producer_kind == PRODUCER_KEY));
 }
 
+// Moves the request's expectation into a part, which is encoded into `steps`.
+static int add_timer_part(struct http *http, const struct produce_options *options,
+                          struct request_numbered *request, struct buffer *steps)
+{
+    struct produce_conditions *conditions = &request->conditions;
+    if (conditions->producer_kind == PRODUCER_NAMED) {
+        return http_answer_problem(http, &HTTP_BAD_REQUEST,
+                                   "nothing was stored: a timer takes an Idempotency-Key, and not "
+                                   "the headers of a producer");
+    }
+    struct bytes rest = request->events;
+    struct event first;
+    struct reason reason;
+    const struct step part = {
+        .kind = PART_TIMER,
+        .name = event_next(&rest, &first) == 0 ? first.name : buffer_bytes(&options->name),
+        .expect = conditions->expect,
+        .count = request->events_count,
+        .number = options->delay_ms,
+        .time_ms = options->due_ms,
+    };
+    if (namespace_validate(part.name, &reason) != 0) {
+        http_answer_error(http, WIRE_INVALID_NAMESPACE, bytes_of_text(reason.text));
+        return HTTP_ANSWERED;
+    }
+    conditions->expect = EXPECT_ANY;
+    conditions->version = 0;
+    int err = step_append(steps, &part);
+    request->steps = buffer_bytes(steps);
+    return err;
+}
+
 static int submit_body(struct http *http, const struct produce_options *options,
                        const struct http_body *body, struct instant now)
 {
@@ -86,9 +122,15 @@ static int submit_body(struct http *http, const struct produce_options *options,
         return ERR_MEMORY;
     }
     http->note = notes_of(options, body);
-    const struct request request = request_of(http, options, body);
-    int err = session_submit(http->session, &request, now);
-    http->is_unsubmitted_produce = err != 0;
+    struct request request = request_of(http, options, body);
+    struct buffer steps = {0};
+    int err =
+        http->note & NOTE_TIMER ? add_timer_part(http, options, &request.numbered, &steps) : 0;
+    if (err == 0) {
+        err = session_submit(http->session, &request, now);
+        http->is_unsubmitted_produce = err != 0;
+    }
+    buffer_deinit(&steps);
     return err;
 }
 
@@ -177,18 +219,22 @@ static void put_verdict(const struct produce_verdict *verdict, struct json_write
                       verdict->outcome == OUTCOME_REPEATED ? "true" : "false");
 }
 
-// `verdict` is NULL for a plain produce. The id is unknown only for the repeat of an old sequence.
+// `numbered` is NULL for a plain produce. The id is unknown only for the repeat of an old sequence.
 static void answer_stored(struct http *http, const struct reply_produced *produced,
-                          const struct produce_verdict *verdict, struct bytes cursor)
+                          const struct reply_numbered *numbered, struct bytes cursor)
 {
+    const struct produce_verdict *verdict = numbered != NULL ? &numbered->verdict : NULL;
     http_last_id_add(http, produced->first, produced->count);
     if (http->reply_wait != NULL) {
         bool is_repeat = verdict != NULL && verdict->outcome == OUTCOME_REPEATED;
         http_reply_wait_begin(http, produced->first, is_repeat);
         return;
     }
-    char location[] = "/event/0000000000000000000000000";
-    char *id = location + strlen("/event/");
+    bool is_timer = verdict != NULL && (http->note & NOTE_TIMER);
+    char event_path[] = "/event/0000000000000000000000000";
+    char timer_path[] = "/timers/0000000000000000000000000";
+    char *location = is_timer ? timer_path : event_path;
+    char *id = location + strlen(location) - EVENT_ID_TEXT_LENGTH;
     struct buffer body = {0};
     struct json_writer to = {.out = &body};
     bool has_id = !event_id_is_none(produced->first);
@@ -207,6 +253,11 @@ static void answer_stored(struct http *http, const struct reply_produced *produc
     }
     if (verdict != NULL) {
         put_verdict(verdict, &to);
+    }
+    if (is_timer) {
+        bool has_due = verdict->outcome == OUTCOME_STORED;
+        transaction_json_write_timer(&to, produced->first,
+                                     has_due ? step_result_at(numbered->results, 0).time_ms : 0);
     }
     if (http->note & NOTE_REPLICAS) {
         json_write_format(&to, ",\"nodes\":%u", produced->nodes_durable);
@@ -229,15 +280,19 @@ void http_produce_take(struct http *http, struct session_item *item)
     const struct reply *reply = &item->head;
     const struct http_conditions *conditions = http->kept;
     const struct produce_verdict *verdict = &reply->numbered.verdict;
-    if (reply->kind == REPLY_ERROR && conditions == NULL) {
+    bool is_timer = http->note & NOTE_TIMER;
+    if (reply->kind == REPLY_ERROR && is_timer && reply->error.code == WIRE_REFUSED) {
+        http_answer_problem(http, &HTTP_REFUSED, "%.*s", (int)reply->error.text.length,
+                            (const char *)reply->error.text.data);
+    } else if (reply->kind == REPLY_ERROR && (is_timer || conditions == NULL)) {
         http_answer_error(http, reply->error.code, reply->error.text);
     } else if (reply->kind == REPLY_ERROR) {
         http_conditions_answer_error(http, conditions, reply->error.code, reply->error.text);
     } else if (reply->kind == REPLY_PRODUCED) {
         answer_stored(http, &reply->produced, NULL, reply->cursor);
-    } else if (http_conditions_take_verdict(http, conditions, verdict) == 0) {
+    } else if (is_timer || http_conditions_take_verdict(http, conditions, verdict) == 0) {
         const struct reply_produced produced = {
             .first = verdict->first, .count = verdict->count, .remarks = reply->numbered.remarks};
-        answer_stored(http, &produced, verdict, reply->cursor);
+        answer_stored(http, &produced, &reply->numbered, reply->cursor);
     }
 }

@@ -9,6 +9,7 @@
 #include "proto/model/namespace.h"
 #include "proto/model/ttl.h"
 #include "proto/text/parse.h"
+#include "proto/text/timer_time.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cloud_event.h"
 #include "server/frontend/http/conditions.h"
@@ -270,6 +271,33 @@ static int read_ttl(struct http *http, struct http_target *target, uint64_t *ttl
     return 0;
 }
 
+static int read_timer(struct http *http, struct produce_options *options,
+                      struct http_target *target)
+{
+    const struct http_parameter *delay = http_parameter_find(target, "delay");
+    const struct http_parameter *at = http_parameter_find(target, "at");
+    struct reason reason;
+    if (delay == NULL && at == NULL) {
+        return 0;
+    }
+    if (delay != NULL && at != NULL) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER, "give either delay or at");
+    }
+    if (options->reply != NULL || options->replicas > 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "%s: it cannot be combined with delay or at",
+                                   options->reply != NULL ? "reply" : "replicas");
+    }
+    if (delay != NULL && timer_delay_parse(delay->value, &options->delay_ms, &reason) != 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER, "delay: %s", reason.text);
+    }
+    if (at != NULL && timer_time_parse(at->value, &options->due_ms, &reason) != 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER, "at: %s; write + as %%2B",
+                                   reason.text);
+    }
+    return 0;
+}
+
 static int read_parameters(struct http *http, struct produce_options *options,
                            struct http_target *target)
 {
@@ -283,6 +311,7 @@ static int read_parameters(struct http *http, struct produce_options *options,
     int err = http_number_read(http, target, "replicas", 1, REPLICAS_MAX, &options->replicas);
     err = err != 0 ? err : http_strict_flag_read(http, target, "final", &options->is_final);
     err = err != 0 ? err : read_ttl(http, target, &options->ttl_ms);
+    err = err != 0 ? err : read_timer(http, options, target);
     err = err != 0 ? err : http_after_read(http, target, &options->cursor, &options->after);
     while (err == 0 && (attribute = http_parameter_next(target, "attr", attribute)) != NULL) {
         err = add_parameter(http, options, attribute->value);

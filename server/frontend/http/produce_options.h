@@ -29,11 +29,18 @@ struct produce_options {
     struct buffer text; // holds the attributes that come from headers
     uint64_t ttl_ms;    // 0 if not given
     uint64_t replicas;  // 0 if not given
+    uint64_t due_ms;    // of timers; at most one of these two is not 0
+    uint64_t delay_ms;
     struct buffer cursor;
     struct request_after after;
     struct last_id last_id;
     const struct http_parameter *reply; // NULL if not given
 };
+
+static inline bool produce_options_set_timers(const struct produce_options *options)
+{
+    return options->due_ms != 0 || options->delay_ms != 0;
+}
 
 // Takes all remaining parameters, and refuses unknown ones. HTTP_ANSWERED, ERR_MEMORY.
 int produce_options_read(struct produce_options *options, struct http *http,

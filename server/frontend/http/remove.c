@@ -149,6 +149,7 @@ void http_remove_take(struct http *http, struct session_item *item)
     }
     const struct kept_removal *kept = http->kept;
     json_write_format(&to, "],\"dry_run\":%s", kept->remove.is_dry_run ? "true" : "false");
+    json_write_format(&to, ",\"timers\":%llu", (unsigned long long)removed->timers);
     removal_json_write(&to, &kept->remove);
     removal_json_write_id(&to, ",\"removal\":", removed->id);
     json_write(&to, "}\n");

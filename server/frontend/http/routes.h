@@ -33,6 +33,15 @@ void http_remove_end(struct http *http);
 int http_erase(struct http *http, struct http_request *request);
 void http_erase_take(struct http *http, struct session_item *item);
 
+// timers.c: GET /timers, GET and DELETE /timers/ID
+int http_timers_list(struct http *http, struct http_request *request);
+int http_timer_show(struct http *http, struct http_request *request);
+void http_timers_take(struct http *http, struct session_item *item);
+bool http_timers_make_more(struct http *http);
+int http_timer_cancel(struct http *http, struct http_request *request);
+void http_timer_cancel_take(struct http *http, struct session_item *item);
+void http_timers_end(struct http *http);
+
 // subscriptions.c: /subscriptions, /subscriptions/NAME and its /reset
 int http_subscriptions_list(struct http *http, struct http_request *request);
 int http_subscription_show(struct http *http, struct http_request *request);

@@ -295,6 +295,20 @@ def produce_and_read(call):
     return first
 
 
+def use_timers(call):
+    for _ in range(2):
+        stored = call("POST", "/events/later?delay=1h&ttl=1h", "x", {"Idempotency-Key": "t"}, 201)
+    timer = stored.json()["timer"]
+    call("POST", "/events/later?at=@2000000000&attr=k=v", b"\xff" * 2000, status=201)
+    call("GET", "/timers")
+    call("GET", "/timers?limit=1")
+    call("GET", f"/timers/{timer}")
+    parts = [{"namespace": "/later", "cancel": timer}]
+    parts += [{"namespace": "/later", "delay": "1h", "events": [{}]}]
+    call("POST", "/transactions", json.dumps(parts), status=201)
+    call("DELETE", f"/timers/{timer}")
+
+
 def work(call):
     for status in (201, 200):
         call("PUT", "/subscriptions/s?namespace=/a&attr=k=v&not-before=2020-01-01", status=status)
@@ -350,6 +364,7 @@ def real_answers_match_their_descriptions(folder):
     call = CheckedClient(server, server.weir("access", "add", "a", "--admin", "-q").stdout.strip())
     server.weir("retention", "set", "/logs/**", "--age", "1d", "--yes")
     first = produce_and_read(call)
+    use_timers(call)
     work(call)
     manage(call)
     for path in ("/namespaces", "/subscriptions", "/retention"):

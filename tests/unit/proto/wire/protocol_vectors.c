@@ -206,6 +206,7 @@ const struct expected_request EXPECTED_REQUESTS[] = {
      {REQUEST_PARKED, 45,
       .parked = {.name = BYTES("mail"), .ids = BYTES("\0\0\0\0\0\0\4\22\0\1")}}},
     {"erase", {REQUEST_ERASE, 44, .erase = {{1042, 1}, 5000}}},
+    {"timers", {REQUEST_TIMERS, 46, .timers = {.which = TIMERS_LIST, .rows_max = 10}}},
     {"take",
      {REQUEST_TAKE, 41,
       .take = {.name = BYTES("mail"), .holder = BYTES("w"), .events_max = 10, .wait_ms = 20000}}},
@@ -331,6 +332,10 @@ const struct expected_reply EXPECTED_REPLIES[] = {
     {"removed",
      {REPLY_REMOVED, 39, CURSOR_1042_1, .removed = {{3, 21}, .unreached = BYTES("\0\2")}}},
     {"removed-id", {REPLY_REMOVED, 44, CURSOR_1042_1, .removed.id = {1042, 1}}},
+    {"timers-reply",
+     {REPLY_TIMERS, 46, CURSOR_1042_1,
+      .timers = {BYTES("\0\0\0\0\0\0\4\22\0\1\0\0\0\0\0\0\3\xe8\0\0\0\0\0\0\0\0\1\0\0\0\7"
+                       "\x92\xa2/a\xc4\x01x")}}},
     {"taken", {REPLY_TAKEN, 41, CURSOR_1042_1, .taken = {{7, 1}, 5, 30000}}},
     {"settled", {REPLY_SETTLED, 42, CURSOR_1042_1, .settled = {BYTES("\0")}}},
     {"pending-reply", {REPLY_PENDING, 43, CURSOR_1042_1, .pending = {.count = 1}}},

@@ -360,10 +360,22 @@ static void assert_same_settle(const struct request_settle *a, const struct requ
     assert_same_bytes(a->rights, b->rights);
 }
 
+static void assert_same_timers(const struct request_timers *a, const struct request_timers *b)
+{
+    assert_same_after(&a->after, &b->after);
+    ck_assert_int_eq(a->which, b->which);
+    assert_same_filter(a->entries, a->entries_count, b->entries, b->entries_count);
+    ck_assert_int_eq(event_id_compare(a->id, b->id), 0);
+    assert_same_bytes(a->from, b->from);
+    ck_assert_uint_eq(a->rows_max, b->rows_max);
+}
+
 static void assert_same_other(const struct request *a, const struct request *b)
 {
     if (a->kind == REQUEST_TAKE) {
         assert_same_take(&a->take, &b->take);
+    } else if (a->kind == REQUEST_TIMERS) {
+        assert_same_timers(&a->timers, &b->timers);
     } else if (a->kind == REQUEST_STRAND) {
         assert_same_strand(&a->strand, &b->strand);
     } else if (a->kind == REQUEST_ACCESS) {
@@ -607,6 +619,7 @@ static void assert_same_removed_reply(const struct reply *a, const struct reply 
     assert_same_bytes(a->removed.text, b->removed.text);
     assert_same_bytes(a->removed.unreached, b->removed.unreached);
     ck_assert_int_eq(event_id_compare(a->removed.id, b->removed.id), 0);
+    ck_assert_uint_eq(a->removed.timers, b->removed.timers);
 }
 
 static void assert_same_retention_reply(const struct reply *a, const struct reply *b)
@@ -676,6 +689,9 @@ static void assert_same_other_reply(const struct reply *a, const struct reply *b
         assert_same_pending_reply(&a->pending, &b->pending);
     } else if (a->kind == REPLY_ACKED) {
         ck_assert_uint_eq(a->acked.count, b->acked.count);
+    } else if (a->kind == REPLY_TIMERS) {
+        assert_same_bytes(a->timers.rows, b->timers.rows);
+        assert_same_bytes(a->timers.next, b->timers.next);
     } else if (a->kind == REPLY_SETTLED) {
         assert_same_bytes(a->settled.outcomes, b->settled.outcomes);
     } else {

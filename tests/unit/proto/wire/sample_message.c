@@ -19,6 +19,7 @@ const enum request_kind REQUEST_KINDS[] = {
     REQUEST_SUBSCRIPTIONS, REQUEST_EXTEND,  REQUEST_ACCESS,  REQUEST_STRAND,    REQUEST_NUMBERED,
     REQUEST_BARRIER,       REQUEST_VERSION, REQUEST_PAGE,    REQUEST_REMOVE,    REQUEST_RETENTION,
     REQUEST_TAKE,          REQUEST_SETTLE,  REQUEST_PENDING, REQUEST_PARKED,    REQUEST_ERASE,
+    REQUEST_TIMERS,
 };
 const size_t REQUEST_KINDS_COUNT = sizeof REQUEST_KINDS / sizeof REQUEST_KINDS[0];
 
@@ -32,7 +33,7 @@ const enum reply_kind REPLY_KINDS[] = {
     REPLY_ACCESS,        REPLY_STRAND,      REPLY_NUMBERED,
     REPLY_BARRIER,       REPLY_VERSION,     REPLY_REMOVED,
     REPLY_RETENTION,     REPLY_TAKEN,       REPLY_SETTLED,
-    REPLY_PENDING,
+    REPLY_PENDING,       REPLY_TIMERS,
 };
 const size_t REPLY_KINDS_COUNT = sizeof REPLY_KINDS / sizeof REPLY_KINDS[0];
 
@@ -406,6 +407,16 @@ static void sample_settle(struct sample *sample, struct request_settle *settle)
     settle->rights = bytes_up_to(sample, 300);
 }
 
+static void sample_timers(struct sample *sample, struct request_timers *timers)
+{
+    timers->after = after(sample);
+    timers->which = toss(sample) ? TIMERS_LIST : TIMERS_SHOW;
+    timers->entries_count = filter(sample, timers->entries);
+    timers->id = toss(sample) ? event_id(sample) : (struct event_id){0};
+    timers->from = bytes_up_to(sample, 300);
+    timers->rows_max = number32(sample);
+}
+
 static void sample_other(struct sample *sample, struct request *request_out)
 {
     if (request_out->kind == REQUEST_REMOVE) {
@@ -418,6 +429,8 @@ static void sample_other(struct sample *sample, struct request *request_out)
         };
     } else if (request_out->kind == REQUEST_ERASE) {
         request_out->erase = (struct request_erase){event_id(sample), number32(sample)};
+    } else if (request_out->kind == REQUEST_TIMERS) {
+        sample_timers(sample, &request_out->timers);
     } else if (request_out->kind == REQUEST_STRAND) {
         sample_strand(sample, request_out);
     } else if (request_out->kind == REQUEST_ACCESS) {

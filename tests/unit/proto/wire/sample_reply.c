@@ -170,7 +170,8 @@ static struct reply_removed reply_removed(struct sample *sample)
 {
     return (struct reply_removed){removal_count(sample), bytes_up_to(sample, 300),
                                   bytes_up_to(sample, 300),
-                                  toss(sample) ? event_id(sample) : (struct event_id){0}};
+                                  toss(sample) ? event_id(sample) : (struct event_id){0},
+                                  toss(sample) ? number32(sample) : 0};
 }
 
 static struct reply_retention reply_retention(struct sample *sample)
@@ -238,6 +239,9 @@ static void sample_other_reply(struct sample *sample, struct reply *reply_out)
         sample_taken(sample, &reply_out->taken);
     } else if (reply_out->kind == REPLY_PENDING) {
         sample_pending_reply(sample, &reply_out->pending);
+    } else if (reply_out->kind == REPLY_TIMERS) {
+        reply_out->timers.rows = bytes_up_to(sample, 65536);
+        reply_out->timers.next = bytes_up_to(sample, 300);
     } else if (reply_out->kind == REPLY_SETTLED) {
         reply_out->settled.outcomes = bytes_up_to(sample, 300);
     } else {
