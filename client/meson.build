@@ -27,6 +27,7 @@ client_core_sources = files(
   'weir_requests.c',
   'weir_retention.c',
   'weir_subscriptions.c',
+  'weir_timers.c',
   'weir_token.c',
   'core/batch.c',
   'core/client_subscription.c',

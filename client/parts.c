@@ -8,6 +8,7 @@
 
 #include "client/drafts.h"
 #include "client/size.h"
+#include "proto/model/timer.h"
 #include "proto/model/transaction.h"
 
 static_assert(WEIR_PARTS_MAX == (int)STEPS_MAX, "the limit is the protocol's");
@@ -49,17 +50,36 @@ int parts_count_events(const struct weir_part *parts, size_t count, size_t *even
     return 0;
 }
 
-// A numbered append without a name gets it from its events later.
+// Adds the members that only timers and cancels have.
+static int add_timer_fields(const struct weir_part *part, struct step *step, struct reason *why)
+{
+    bool has_time = part->due_ms != 0 || part->delay_ms != 0;
+    if (has_time && part->kind != WEIR_PART_APPEND) {
+        return reason_set(why, ERR_INVALID, "only an append has a due time or a delay");
+    }
+    if ((part->timer.counter != 0 || part->timer.actor != 0) && part->kind != WEIR_PART_CANCEL) {
+        return reason_set(why, ERR_INVALID, "only a cancel names a timer");
+    }
+    if (has_time) {
+        step->kind = PART_TIMER;
+        step->number = part->delay_ms;
+        step->time_ms = part->due_ms;
+    } else if (part->kind == WEIR_PART_CANCEL) {
+        step->number = part->timer.counter;
+        step->time_ms = part->timer.actor;
+    }
+    return 0;
+}
+
+// A numbered append or a timer without a name gets it from its events later.
 static int make_step(const struct weir_part *part, struct step *step_out, struct reason *why)
 {
     static const enum step_kind KINDS[] = {
-        [WEIR_PART_APPEND] = PART_APPEND,
-        [WEIR_PART_CHECK] = PART_CHECK,
-        [WEIR_PART_TRIM_KEEP] = PART_TRIM_KEEP,
-        [WEIR_PART_TRIM_BEFORE] = PART_TRIM_BEFORE,
+        [WEIR_PART_APPEND] = PART_APPEND,       [WEIR_PART_CHECK] = PART_CHECK,
+        [WEIR_PART_TRIM_KEEP] = PART_TRIM_KEEP, [WEIR_PART_TRIM_BEFORE] = PART_TRIM_BEFORE,
+        [WEIR_PART_CANCEL] = PART_CANCEL,
     };
-    if ((unsigned)part->kind > WEIR_PART_TRIM_BEFORE ||
-        (unsigned)part->expect > WEIR_EXPECT_VERSION) {
+    if ((unsigned)part->kind > WEIR_PART_CANCEL || (unsigned)part->expect > WEIR_EXPECT_VERSION) {
         return reason_set(why, ERR_UNSUPPORTED, "libweir %s does not know its kind or expectation",
                           WEIR_VERSION);
     }
@@ -80,7 +100,7 @@ static int make_step(const struct weir_part *part, struct step *step_out, struct
     if (part->kind == WEIR_PART_APPEND && part->drafts_count == 0) {
         return reason_set(why, ERR_INVALID, "an append needs at least one event");
     }
-    return 0;
+    return add_timer_fields(part, step_out, why);
 }
 
 static int too_large(struct reason *why)
@@ -96,6 +116,7 @@ static int add_events(struct batch *batch, const struct produces_call *call,
     const struct produces_call own = {
         .drafts = part->drafts,
         .count = part->drafts_count,
+        .parent = call->parent,
         .data_bytes_max = call->data_bytes_max,
     };
     size_t before = batch->events.length;
@@ -104,20 +125,23 @@ static int add_events(struct batch *batch, const struct produces_call *call,
         return err == BATCH_FULL ? too_large(why) : err;
     }
     struct bytes rest = bytes_of(batch->events.data + before, batch->events.length - before);
-    uint64_t checked = step->kind == PART_APPEND ? step->count : before == 0;
+    bool is_timer = step->kind == PART_TIMER;
+    bool has_one_name = step->kind != PART_PLAIN;
+    uint64_t checked = has_one_name ? step->count : before == 0;
     for (uint64_t i = 0; err == 0 && i < checked; i++) {
         struct event event;
         event_next_trusted(&rest, &event);
-        if (step->kind == PART_APPEND && step->name.length == 0) {
+        if (has_one_name && step->name.length == 0) {
             step->name = event.name;
         }
-        if (step->kind == PART_APPEND && !bytes_equal(event.name, step->name)) {
-            return reason_set(why, ERR_INVALID,
-                              "event %llu has another namespace; with an expectation, each "
-                              "namespace needs a part of its own",
-                              (unsigned long long)i + 1);
+        if (has_one_name && !bytes_equal(event.name, step->name)) {
+            return reason_set(
+                why, ERR_INVALID,
+                "event %llu has another namespace; with %s, each namespace needs a %s of its own",
+                (unsigned long long)i + 1, is_timer ? "a timer" : "an expectation",
+                is_timer ? "call or part" : "part");
         }
-        err = event_check_room(&event, why);
+        err = is_timer ? timer_check(&event, why) : event_check_room(&event, why);
     }
     return err;
 }
@@ -139,7 +163,10 @@ static int add_part(struct parts *parts, struct batch *batch, const struct produ
         return err;
     }
     parts->has_trims |= part_kind_is_trim(step_out->kind);
-    return parts->steps.length + batch->events.length > NUMBERED_BYTES_MAX ? too_large(why) : 0;
+    parts->has_timers |= part_kind_is_timer(step_out->kind);
+    parts->growth_bytes += step_out->kind == PART_TIMER ? step_out->count * TIMER_GROWTH_BYTES : 0;
+    size_t length = parts->steps.length + batch->events.length + parts->growth_bytes;
+    return length > NUMBERED_BYTES_MAX ? too_large(why) : 0;
 }
 
 int parts_init(struct parts *parts, struct batch *batch, const struct produces_call *call,
@@ -161,8 +188,13 @@ int parts_init(struct parts *parts, struct batch *batch, const struct produces_c
         reason_clear(&why);
         int err = add_part(parts, batch, call, &step, &why);
         if (err != 0) {
-            part_reason(reason, err, parts->count, (uint32_t)call->parts_count, step.name, "%s",
-                        why.text[0] ? why.text : err_text(err));
+            const char *text = why.text[0] ? why.text : err_text(err);
+            if (call->parts_count == 1 && part_kind_is_timer(step.kind)) { // as from weir_produce
+                reason_set(reason, err, "%s", text);
+            } else {
+                part_reason(reason, err, parts->count, (uint32_t)call->parts_count, step.name, "%s",
+                            text);
+            }
             parts_deinit(parts);
             return err;
         }
@@ -187,10 +219,13 @@ static void take_results(struct parts *parts, const struct reply_numbered *reply
         parts->results[i] = (struct weir_part_result){
             .first = {.counter = result.first.counter, .actor = result.first.actor},
             .count = result.count,
-            .number = result.number,
+            .number = result.part.kind == PART_TIMER ? result.due_ms : result.number,
             .version = result.version,
-            .removed = result.removed,
+            .removed = result.part.kind == PART_CANCEL ? result.is_cancelled : result.removed,
         };
+        if (result.count > 0 && event_id_compare(result.first, reply->verdict.first) == 0) {
+            parts->due_ms = result.due_ms;
+        }
     }
 }
 
@@ -245,6 +280,7 @@ void parts_fill(const struct parts *parts, struct weir_produced *produced)
     if (!produced->is_repeat) {
         produced->parts = parts->results;
         produced->parts_count = parts->count;
+        produced->due_ms = parts->due_ms;
     }
 }
 

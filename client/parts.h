@@ -13,9 +13,12 @@ struct parts {
     struct buffer steps;
     uint32_t count;
     bool has_trims;
+    bool has_timers;     // it sets or cancels any
+    size_t growth_bytes; // that the leader adds to its timers
 
     // The answer.
     struct weir_part_result *results; // allocated with the steps, so that an answer needs no memory
+    uint64_t due_ms;                  // of the first event, if that is a timer
     bool has_failed;
     bool is_plain_only;
     bool is_too_low; // the failed part's expectation, which therefore can never hold again

@@ -358,15 +358,16 @@ static void settle(struct produces *produces, struct outgoing *outgoing, int err
 // Whether a request with conditions may be sent again. A second trim could remove further events.
 static bool may_resend(const struct produces_limits *limits, const struct conditional *conditional)
 {
-    return limits->reconnects &&
-           (!conditional->is_unknown || conditional->conditions.producer_kind != PRODUCER_NONE);
+    return limits->reconnects && (!conditional->is_unknown || !conditional->parts.has_trims ||
+                                  conditional->conditions.producer_kind != PRODUCER_NONE);
 }
 
 // An attempt got no answer. That leaves nothing open if it had only conditions.
 static void note_unanswered(struct outgoing *outgoing)
 {
+    const struct parts *parts = &outgoing->conditional->parts;
     outgoing->conditional->is_unknown |=
-        outgoing->batch.count > 0 || outgoing->conditional->parts.has_trims;
+        outgoing->batch.count > 0 || parts->has_trims || parts->has_timers;
 }
 
 // What may be stored later, or by another node.
@@ -458,7 +459,9 @@ static void take_verdict(struct produces *produces, struct outgoing *outgoing,
     outgoing->remarks = numbered->remarks;
     if (outgoing_is_transaction(outgoing)) {
         int err = parts_take_reply(&conditional->parts, numbered, &outgoing->reason);
-        conditional->is_unknown &= err != 0 && !conditional->parts.is_too_low;
+        // Without a key, a conflict does not tell whether an earlier attempt has cancelled a timer.
+        bool has_key = conditional->conditions.producer_kind != PRODUCER_NONE;
+        conditional->is_unknown &= err != 0 && !(has_key && conditional->parts.is_too_low);
         settle(produces, outgoing, err);
         return;
     }

@@ -58,6 +58,7 @@ static enum weir_result_kind result_kind(enum request_kind kind)
         [REPLY_VERSION] = WEIR_RESULT_VERSION,
         [REPLY_REMOVED] = WEIR_RESULT_REMOVED,
         [REPLY_RETENTION] = WEIR_RESULT_RETENTION,
+        [REPLY_TIMERS] = WEIR_RESULT_TIMERS,
     };
     enum reply_kind reply = request_type_of(kind)->reply;
     assert(reply < sizeof BY_REPLY && BY_REPLY[reply] != 0);

@@ -66,6 +66,7 @@ struct asked {
     struct buffer gone_text; // of `gone`: its cursor
     struct weir_removed removed;
     struct weir_skipped skipped;
+    struct weir_timer timer; // points to `event`
     struct weir_policy policy;
     struct weir_bytes policy_done_by[POLICY_DONE_BY_MAX];
 };

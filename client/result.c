@@ -194,9 +194,6 @@ void result_fill(struct asked *asked)
         fill_removed(asked, &asked->reply.retention.count, asked->reply.retention.text,
                      asked->reply.retention.rows);
         break;
-    case WEIR_RESULT_TIMERS:
-        asked->rest = asked->reply.timers.rows;
-        break;
     case WEIR_RESULT_EVENTS:
         events_init(&asked->walk, asked->reply.events, false, &asked->scratch, NULL);
         break;
@@ -211,6 +208,10 @@ void result_fill(struct asked *asked)
         break;
     case WEIR_RESULT_CLUSTER:
         fill_cluster(asked);
+        break;
+    case WEIR_RESULT_TIMERS:
+        asked->rest = asked->reply.timers.rows;
+        asked->result.has_more = asked->reply.timers.next.length > 0;
         break;
     case WEIR_RESULT_STRAND:
         asked->result.chunks = view(asked->reply.events);

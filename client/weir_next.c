@@ -102,6 +102,21 @@ static void prefetch_following(const struct list_node *batches, const struct out
     }
 }
 
+// Returns why the node cannot have understood the request, or NULL.
+static const char *explain_old_node(const struct core *core, const struct outgoing *outgoing)
+{
+    if (!outgoing_is_transaction(outgoing)) {
+        return NULL;
+    }
+    if (outgoing->conditional->parts.has_timers && !core_has_queues(core)) {
+        return "this node is too old for timers: upgrade all nodes, and run `weir cluster "
+               "upgrade`. Nothing was stored";
+    }
+    return core_has_transactions(core) ? NULL
+                                       : "this node is too old for transactions: upgrade it, or "
+                                         "use another node. Nothing was stored";
+}
+
 // An older node takes a transaction for an invalid or unknown request, and gives no useful advice.
 static bool answer_produce(struct weir *weir, struct outgoing *outgoing, const struct reply *reply)
 {
@@ -110,13 +125,14 @@ static bool answer_produce(struct weir *weir, struct outgoing *outgoing, const s
     if (code == WIRE_NO_LEADER) {
         produces_note_no_leader(outgoing, weir->roster.at, weir->ready_at, weir->now);
     }
-    if ((code == WIRE_INVALID_ARGUMENT || code == WIRE_UNKNOWN_MESSAGE) &&
-        outgoing_is_transaction(outgoing) && !core_has_transactions(weir->connection->core)) {
+    const char *too_old = code == WIRE_INVALID_ARGUMENT || code == WIRE_UNKNOWN_MESSAGE
+                              ? explain_old_node(weir->connection->core, outgoing)
+                              : NULL;
+    if (too_old) {
         const struct reply advice = {
             .kind = REPLY_ERROR,
             .error.code = WIRE_UNSUPPORTED,
-            .error.text = bytes_of_text("this node is too old for transactions: upgrade it, or use "
-                                        "another node. Nothing was stored"),
+            .error.text = bytes_of_text(too_old),
         };
         return produces_answered(&weir->produces, outgoing, &advice);
     }

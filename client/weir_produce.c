@@ -14,8 +14,40 @@ int weir_refused(struct weir *weir, int err, const struct reason *reason)
     return err;
 }
 
+// Timers are a transaction of one part, which the call then points to.
+static int take_timer_options(const struct weir_produce_options *options,
+                              struct produces_call *call, struct weir_part *part,
+                              struct reason *reason)
+{
+    if (call->parts) {
+        return reason_set(reason, ERR_INVALID, "a transaction has its timers' times in its parts");
+    }
+    if (options->producer || (options->epoch | options->sequence | options->replicas) != 0) {
+        return reason_set(reason, ERR_INVALID,
+                          "a timer may have a key but no producer, and cannot ask for replicas: it "
+                          "always waits for a majority");
+    }
+    *part = (struct weir_part){
+        .size = sizeof *part,
+        .kind = WEIR_PART_APPEND,
+        .expect = options->expect,
+        .version = options->version,
+        .drafts = call->drafts,
+        .drafts_count = call->count,
+        .due_ms = options->due_ms,
+        .delay_ms = options->delay_ms,
+    };
+    call->drafts = NULL;
+    call->parts = part;
+    call->parts_count = 1;
+    const struct weir_produce_options keyed = {.key = options->key};
+    int err = parts_count_events(part, 1, &call->count, reason);
+    return err != 0 ? err : conditions_read_of_transaction(&keyed, &call->conditions, reason);
+}
+
 static int take_produce_options(struct weir *weir, const struct weir_produce_options *options,
-                                struct produces_call *call, struct reason *reason)
+                                struct produces_call *call, struct weir_part *timer_part,
+                                struct reason *reason)
 {
     struct weir_produce_options read = {0};
     int err = options ? size_read(options, &read, sizeof read, reason) : 0;
@@ -40,6 +72,9 @@ static int take_produce_options(struct weir *weir, const struct weir_produce_opt
     if (err != 0) {
         return err;
     }
+    if (read.due_ms != 0 || read.delay_ms != 0) {
+        return take_timer_options(&read, call, timer_part, reason);
+    }
     return call->parts ? conditions_read_of_transaction(&read, &call->conditions, reason)
                        : conditions_read(&read, &call->conditions, reason);
 }
@@ -50,13 +85,15 @@ static int produce(struct weir *weir, struct produces_call *call,
 {
     call->data_bytes_max = weir->data_bytes_max;
     call->now = weir->now;
+    struct weir_part timer_part;
     struct reason reason = {0};
     uint64_t ticket;
     if (weir->err != 0) {
         return weir->err;
     }
-    int err = take_produce_options(weir, options, call, &reason);
+    int err = take_produce_options(weir, options, call, &timer_part, &reason);
     err = err ? err : produces_add(&weir->produces, call, &ticket, &reason);
+    call->parts = NULL; // it may point into this frame
     if (err == 0 && ticket_out) {
         *ticket_out = ticket;
     }

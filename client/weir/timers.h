@@ -21,16 +21,14 @@ extern "C" {
 #endif
 
 struct weir_timer {
-    struct weir_id id;
-    struct weir_bytes name; // the namespace in which its event appears
-    uint64_t due_ms;        // UTC
-    uint64_t ttl_ms;        // of its event, from the firing; 0: none
-    struct weir_bytes data;
-    const struct weir_attribute *attributes;
-    size_t attributes_count;
-    bool is_numbered;  // its event gets a number
-    bool is_cancelled; // only from weir_timers_show
-    bool is_cut;       // `data` is not complete; a list has at most 1 KiB of it
+    const struct weir_event *event; // to come; with the timer's id, and the due time as timestamp
+    uint64_t due_ms;                // UTC
+    uint64_t ttl_ms;                // of the event, from the firing; 0: none
+    bool is_numbered;               // the event gets a number
+    bool is_cancelled;              // only from weir_timers_show
+    // The data is not complete. A list has at most 1 KiB of it, and a token that may only produce
+    // gets neither data nor attributes.
+    bool is_cut;
 };
 
 // Lists a page of the waiting timers whose namespaces match `pattern` (NULL: all), in the order

@@ -59,6 +59,7 @@ struct weir_part_result {
 // `failed_part` if they concern one part. WEIR_ERR_UNSUPPORTED: the node or the leader is too old.
 //
 // The client sends an unfinished transaction again by itself, with a random key if it has none.
+// A repeat does not tell whether a cancel came in time; weir_timers_cancel can be asked again.
 // A transaction with trims and without events cannot have a key, so it ends with WEIR_ERR_UNKNOWN.
 WEIR_API int weir_transact(struct weir *weir, const struct weir_part *parts, size_t count,
                            const struct weir_produce_options *options,

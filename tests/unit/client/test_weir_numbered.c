@@ -3,6 +3,7 @@
 #include "client/weir_state.h"
 #include "proto/base/limits.h"
 #include "proto/model/step.h"
+#include "proto/model/transaction.h"
 #include "tests/unit/client/scripted_cluster.h"
 
 #define MS INT64_C(1000000)
@@ -519,6 +520,76 @@ START_TEST(a_part_that_no_leader_would_accept_is_named_at_once)
 }
 END_TEST
 
+START_TEST(a_response_with_a_delay_is_a_timer_with_its_parent)
+{
+    begin((struct weir_options){0});
+    const struct weir_event cause = {.id = {9, 1}};
+    const struct weir_produce_options later = {.size = sizeof later, .delay_ms = 500};
+    ck_assert_int_eq(weir_respond(cluster.weir, &cause, &DRAFT, 1, &later, NULL), 0);
+    struct request request = cluster_take(&cluster, REQUEST_NUMBERED);
+    struct step part = transaction_part_at(request.numbered.steps, 0);
+    struct event event;
+    event_next_trusted(&request.numbered.events, &event);
+    ck_assert(part.kind == PART_TIMER && part.number == 500 && part.count == 1);
+    ck_assert_uint_eq(event_parent(&event).counter, 9);
+    ck_assert_int_eq(request.numbered.conditions.producer_kind, PRODUCER_KEY);
+
+    uint8_t result[STEP_RESULT_LENGTH];
+    step_result_encode(&(struct step_result){.time_ms = 7000}, result);
+    const struct reply_numbered numbered = {{.first = {50, SERIES}, .count = 1},
+                                            .results = bytes_of(result, sizeof result)};
+    cluster_reply(&cluster,
+                  &(struct reply){.kind = REPLY_NUMBERED, .id = request.id, .numbered = numbered});
+    const struct weir_produced *produced = expect_result(0);
+    ck_assert(produced->first.counter == 50 && produced->due_ms == 7000);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_time_that_would_be_ignored_is_refused_at_once)
+{
+    begin((struct weir_options){0});
+    const struct weir_produce_options options[] = {
+        {.delay_ms = 1, .due_ms = 1},
+        {.delay_ms = UINT64_MAX},
+        {.delay_ms = 1, .producer = "p"},
+        {.delay_ms = 1, .replicas = 2},
+        {.due_ms = 1, .expect = WEIR_EXPECT_VERSION, .version = 3},
+    };
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        ck_assert_int_eq(try_produce(options[i]), WEIR_ERR_INVALID);
+    }
+    const struct weir_part parts[] = {
+        PART(.kind = WEIR_PART_TRIM_KEEP, .name = "/a", .delay_ms = 1),
+        PART(.kind = WEIR_PART_CANCEL, .name = "/a", .timer = {1, 1}, .due_ms = 1),
+        PART(.kind = WEIR_PART_CANCEL, .name = "/a"),
+        PART(.drafts = &DRAFT, .drafts_count = 1, .timer = {1, 1}),
+    };
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        ck_assert_int_eq(weir_transact(cluster.weir, &parts[i], 1, NULL, NULL), WEIR_ERR_INVALID);
+    }
+    const struct weir_produce_options later = {.size = sizeof later, .delay_ms = 1};
+    ck_assert_int_eq(weir_transact(cluster.weir, &APPEND_AT(0), 1, &later, NULL), WEIR_ERR_INVALID);
+    ck_assert_uint_eq(weir_pending(cluster.weir), 0);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_conflict_after_an_unanswered_cancel_leaves_its_outcome_unknown)
+{
+    begin((struct weir_options){0});
+    transact(CHECK_AT(1), PART(.kind = WEIR_PART_CANCEL, .name = "/a", .timer = {50, SERIES}));
+    take_id();
+    cluster_lose(&cluster);
+    cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
+    cluster_greet(&cluster, "b:2");
+    judge_parts(take_id(), (struct produce_verdict){OUTCOME_CONFLICT, .version = 2},
+                (struct step_result){STEP_CONFLICT, 2}, (struct step_result){0});
+    expect_result(WEIR_ERR_UNKNOWN);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 static void move_to(const char *address, uint32_t features)
 {
     cluster_lose(&cluster);
@@ -582,6 +653,9 @@ int main(void)
     suite_add(suite, a_transaction_tells_the_effects_of_its_parts_or_the_part_that_failed);
     suite_add(suite, of_unanswered_transactions_only_trims_without_events_are_not_sent_again);
     suite_add(suite, a_part_that_no_leader_would_accept_is_named_at_once);
+    suite_add(suite, a_response_with_a_delay_is_a_timer_with_its_parent);
+    suite_add(suite, a_time_that_would_be_ignored_is_refused_at_once);
+    suite_add(suite, a_conflict_after_an_unanswered_cancel_leaves_its_outcome_unknown);
     suite_add(suite, new_connection_names_the_last_id_until_it_has_a_later_one);
     return check_main(suite);
 }
