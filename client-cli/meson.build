@@ -176,6 +176,7 @@ cli_library = static_library(
     'produce/producer.c',
     'produce/request.c',
     'produce/sequences.c',
+    'produce/timers.c',
     'produce/transact.c',
     'produce/transaction_parts.c',
     'run/keeper.c',

@@ -13,9 +13,14 @@ struct removed_text removed_text(const struct weir_removed *removed)
     struct removed_text out;
     char bytes[BYTES_TEXT_SIZE];
     bytes_format(removed->bytes, bytes);
-    snprintf(out.text, sizeof out.text, "%s%" PRIu64 " event%s (%s)",
+    char timers[sizeof " and 18446744073709551615 timers"] = "";
+    if (removed->timers > 0) {
+        snprintf(timers, sizeof timers, " and %" PRIu64 " timer%s", removed->timers,
+                 removed->timers == 1 ? "" : "s");
+    }
+    snprintf(out.text, sizeof out.text, "%s%" PRIu64 " event%s (%s)%s",
              removed->is_at_least ? "at least " : "", removed->events,
-             removed->events == 1 ? "" : "s", bytes);
+             removed->events == 1 ? "" : "s", bytes, timers);
     return out;
 }
 

@@ -107,8 +107,9 @@ static void set_json(void *input, const char *text, struct option_parser *parser
 
 static const struct option_row rows[] = {
     {"namespace", 'n', "NAME", NULL,
-     "Remove the events of exactly this namespace; it is not a pattern", .set = set_name,
-     .is_once = true, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+     "Remove the events of exactly this namespace; it is not a pattern. Without --before, its "
+     "timers go too",
+     .set = set_name, .is_once = true, .complete = COMPLETE_NAMESPACE, .is_usual = true},
     {"before", 0, "ID|TIME", NULL,
      "With --namespace: only older events. Give an ID, or a time such as 30d (ago) or 2026-11-21",
      .set = set_bound, .is_once = true, .is_usual = true},
@@ -245,6 +246,7 @@ static void end_json(struct json_writer *json, const struct weir_removal *remova
         .is_now = removal->is_now,
     };
     removal_json_write(json, &request);
+    json_write_format(json, ",\"timers\":%llu", (unsigned long long)removed->timers);
     removal_json_write_id(json, ",\"removal\":", id_from(removed->id));
     json_write(json, "}\n");
 }
@@ -269,7 +271,8 @@ static int report_removal(const struct cli *cli, const struct options *options,
     int status =
         output_end(&output, is_json ? json.err : print_human(&output, removal, result->removed));
     output_deinit(&output);
-    bool was_empty = result->removed->events == 0 && removal->name && !options->has_bound;
+    bool was_empty = result->removed->events + result->removed->timers == 0 && removal->name &&
+                     !options->has_bound;
     if (was_empty) {
         cli_say("this node had no events left in that namespace, which is normal if you repeat a "
                 "removal. Otherwise check the name with `weir namespaces': --namespace is not a "

@@ -77,6 +77,7 @@ extern const struct command command_rm;
 extern const struct command command_run;
 extern const struct command command_status;
 extern const struct command command_subscriptions;
+extern const struct command command_timers;
 extern const struct command command_top;
 extern const struct command command_trace;
 extern const struct command command_transact;

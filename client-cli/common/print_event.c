@@ -109,10 +109,25 @@ static int print_attributes(struct buffer *out, const struct weir_event *event)
     return err == 0 && !is_first ? buffer_append(out, bytes_of("\n", 1)) : err;
 }
 
-static int print_human(struct output *output, const struct weir_event *event)
+// Puts the event's namespace between the two lines, and its attributes and data after them.
+static int print_body(struct output *output, const struct weir_event *event,
+                      const struct line *head, const struct line *time)
 {
     struct buffer *out = &output->buffer;
     struct bytes data = bytes_from(event->data);
+    int err = line_append(head, out);
+    err = err != 0 ? err : status_append_plain(out, event->name);
+    err = err != 0 ? err : line_append(time, out);
+    err = err != 0 ? err : print_attributes(out, event);
+    if (err != 0 || data.length == 0) {
+        return err;
+    }
+    err = output->is_terminal ? status_append_shown(out, data, "\n\t") : buffer_append(out, data);
+    return err != 0 ? err : buffer_append(out, bytes_of("\n", 1));
+}
+
+static int print_human(struct output *output, const struct weir_event *event)
+{
     struct line head = {0};
     line_text(&head, "\n");
     line_text(&head, output_paint(output, PAINT_HEAD));
@@ -141,15 +156,7 @@ static int print_human(struct output *output, const struct weir_event *event)
         line_timestamp(&time, event->timestamp_ms + ttl_ms);
     }
     line_text(&time, "\n");
-    int err = line_append(&head, out);
-    err = err != 0 ? err : status_append_plain(out, event->name);
-    err = err != 0 ? err : line_append(&time, out);
-    err = err != 0 ? err : print_attributes(out, event);
-    if (err != 0 || data.length == 0) {
-        return err;
-    }
-    err = output->is_terminal ? status_append_shown(out, data, "\n\t") : buffer_append(out, data);
-    return err != 0 ? err : buffer_append(out, bytes_of("\n", 1));
+    return print_body(output, event, &head, &time);
 }
 
 static int print_raw(struct output *output, const struct weir_event *event)
@@ -188,4 +195,53 @@ int print_event(struct output *output, enum format format, const struct weir_eve
         return buffer_append(&output->buffer, bytes_from(event->data));
     }
     return 0;
+}
+
+// --- Timers ------------------------------------------------------------------------------------
+
+static int print_timer_human(struct output *output, const struct weir_timer *timer)
+{
+    struct line head = {0};
+    line_text(&head, output_paint(output, PAINT_HEAD));
+    line_text(&head, "Timer: ");
+    line_id(&head, timer->event->id);
+    line_text(&head, timer->is_numbered ? ", Expect: any" : "");
+    if (!id_is_none(timer->event->parent)) {
+        line_text(&head, ", Parent: ");
+        line_id(&head, timer->event->parent);
+    }
+    line_text(&head, output_paint(output, PAINT_NONE));
+    line_text(&head, "\nNamespace: ");
+    struct line time = {0};
+    line_text(&time, "\nDue: ");
+    line_timestamp(&time, timer->due_ms);
+    if (timer->ttl_ms != 0) {
+        line_text(&time, ", Expires: ");
+        line_timestamp(&time, timer->due_ms + timer->ttl_ms);
+    }
+    line_text(&time, "\n");
+    return print_body(output, timer->event, &head, &time);
+}
+
+int print_timer(struct output *output, enum format format, const struct weir_timer *timer)
+{
+    if (!format_is_json(format)) {
+        return print_timer_human(output, timer);
+    }
+    const struct weir_event *event = timer->event;
+    struct timer_row row = {
+        .place = {timer->due_ms, id_from(event->id)},
+        .ttl_ms = timer->ttl_ms,
+        .is_numbered = timer->is_numbered,
+        .is_cut = timer->is_cut,
+        .event = {.name = bytes_from(event->name),
+                  .data = bytes_from(event->data),
+                  .attributes = bytes_from(event->attributes)},
+    };
+    struct event_text text = {0};
+    int outcome = event_text_begin_timer(&text, &row, &output->buffer);
+    while (outcome == EVENT_TEXT_MORE) {
+        outcome = event_text_continue(&text, row.event.data, SIZE_MAX, &output->buffer);
+    }
+    return outcome;
 }

@@ -20,3 +20,7 @@ static inline bool format_is_json(enum format format)
 // Appends the event to the output. ERR_MEMORY; ERR_CORRUPT when its attributes cannot be read.
 int print_event(struct output *output, enum format format,
                 const struct weir_event *event) MUST_CHECK;
+
+// The same for a timer, for people or as JSON.
+int print_timer(struct output *output, enum format format,
+                const struct weir_timer *timer) MUST_CHECK;

@@ -15,8 +15,11 @@
 #include "client-cli/produce/produce_input.h"
 #include "proto/base/limits.h"
 #include "proto/model/ttl.h"
+#include "proto/text/calendar.h"
 #include "proto/text/final.h"
+#include "proto/text/moment.h"
 #include "proto/text/parse.h"
+#include "proto/text/timer_time.h"
 
 enum {
     IN_FLIGHT_DEFAULT = 4096,
@@ -51,6 +54,23 @@ static const struct option_group conditions_group = {"Conditions and duplicates"
 static const struct option_group lines_group = {"With --lines or --json"};
 static const struct option_group waiting_group = {"Waiting"};
 
+static void check_timer(const struct options *options, struct option_parser *parser)
+{
+    const struct producer_options *produce = &options->produce;
+    const char *other = produce->producer                   ? "--producer"
+                        : produce->replicas > 0             ? "--replicas"
+                        : options->is_copy                  ? "--copy"
+                        : produce->expect > WEIR_EXPECT_ANY ? "another --expect than any"
+                                                            : NULL;
+    if (produce->due_ms != 0 && produce->delay_ms != 0) {
+        option_refuse(parser, "--delay and --at cannot be combined");
+    }
+    if (producer_sets_timers(produce) && other) {
+        option_refuse(parser, "%s cannot be combined with %s",
+                      produce->due_ms != 0 ? "--at" : "--delay", other);
+    }
+}
+
 static void check_conditions(const struct options *options, struct option_parser *parser)
 {
     const struct producer_options *produce = &options->produce;
@@ -68,7 +88,8 @@ static void check_conditions(const struct options *options, struct option_parser
                       "always wait for a majority");
     }
     if (options->timeout_ms > 0 && produce->replicas == 0 && !has_conditions) {
-        option_refuse(parser, "--timeout needs --replicas, --expect, --key or --producer");
+        option_refuse(parser,
+                      "--timeout needs --replicas, --expect, --key or --producer, or a timer");
     }
 }
 
@@ -107,6 +128,7 @@ static void check_together(void *input, struct option_parser *parser)
     if (options->is_copy && !options->json) {
         option_refuse(parser, "--copy needs --json");
     }
+    check_timer(options, parser);
     check_conditions(options, parser);
     if (!options->name && !options->json) {
         option_refuse(parser, "missing namespace: -n NS");
@@ -123,6 +145,50 @@ static void set_ttl(void *input, const char *text, struct option_parser *parser)
         option_refuse(parser, "--ttl: '%s' is not a duration " TTL_RANGE_TEXT " (90s, 1h, 7d)",
                       text);
     }
+}
+
+static void set_delay(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    struct reason reason;
+    if (timer_delay_parse(bytes_of_text(text), &options->produce.delay_ms, &reason) != 0) {
+        option_refuse(parser, "--delay: '%s' is %s", text, reason.text);
+    }
+}
+
+// A time in the past fires at once, so a text that may be meant for the future must not give one.
+static void set_at(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    uint64_t now_ms = moment_now_ms();
+    uint64_t ms;
+    uint64_t readings[2];
+    if (strchr(text, '=')) { // in released versions, --at abbreviates --attr
+        const struct option_row attr = {"attr", AS_ATTRIBUTES(struct options, attributes)};
+        option_store(&attr, input, text, parser);
+        return;
+    }
+    if (options->produce.due_ms != 0) {
+        option_refuse(parser, "--at is given twice");
+    }
+    if (parse_duration_ms(text, &ms)) {
+        option_refuse(parser, "--at: '%s' is a duration: use --delay %s", text, text);
+    }
+    if (!moment_parse(text, now_ms, &ms)) {
+        option_refuse(parser,
+                      "--at: '%s' is not a time: use 10:00 (today), '2027-01-31 10:00' or "
+                      "2027-01-31T10:00:00Z",
+                      text);
+    }
+    if (moment_is_relative(text) && ms < now_ms) {
+        option_refuse(parser, "--at: '%s' has passed: give a date, as in '2027-01-31 10:00'", text);
+    }
+    if (moment_is_ambiguous(text, now_ms, readings)) {
+        option_refuse(parser,
+                      "--at: the clocks change at '%s': give a zone, as in 2027-01-31T10:00+01:00",
+                      text);
+    }
+    options->produce.due_ms = ms > 0 ? ms : 1;
 }
 
 static void set_expect(void *input, const char *text, struct option_parser *parser)
@@ -160,7 +226,7 @@ static const struct option_row rows[] = {
     {"data", 'd', "DATA", NULL,
      "The body of an event; repeatable: several are stored together or not at all (default: one "
      "event without a body)",
-     .set = add_data, .is_usual = true},
+     .set = add_data, .aliases = {"d"}, .is_usual = true},
     {"file", 0, "FILE|-", NULL, "Make one event of a whole file; - is standard input",
      AS_TEXT(struct options, file), .aliases = {"f", "fi"}, .is_once = true,
      .complete = COMPLETE_FILE, .is_usual = true},
@@ -183,6 +249,14 @@ static const struct option_row rows[] = {
      "Remove the events after this time, such as 7d. They may go a little later (with --json: "
      "those without ttl_ms). While access is on, the token needs the right --trim",
      .set = set_ttl, .is_usual = true},
+    {"delay", 0, "DURATION", NULL,
+     "Let the events appear after this time, such as 15m. Each becomes a timer, whose id is "
+     "printed: see `weir timers'. --ttl counts from the firing",
+     .set = set_delay, .is_once = true, .is_usual = true},
+    {"at", 0, "TIME", NULL,
+     "Like --delay, for a time such as '2027-01-31 10:00' (local) or 2027-01-31T10:00:00Z. A time "
+     "in the past fires at once",
+     .set = set_at},
     {"quiet", 'q', NULL, NULL, "Print nothing, not even ids, unless something goes wrong",
      .set = set_quiet},
     {"output", 'o', "FORMAT", NULL, "How to print the ids: human or json (default: human)",
@@ -225,7 +299,8 @@ static const struct option_row rows[] = {
      "--timeout. If fewer have by then, the events are still stored, and the exit status is 4",
      AS_NUMBER(struct options, produce.replicas, 1, REPLICAS_MAX)},
     {"timeout", 0, "DURATION", &waiting_group,
-     "With --replicas: how long to wait (default: 5s). With --expect, --key or --producer: how "
+     "With --replicas: how long to wait (default: 5s). With --expect, --key, --producer or a "
+     "timer: how "
      "long to try (default: 6s; with --lines or --json, see --connect-timeout)",
      AS_DURATION(struct options, timeout_ms, 1, UINT32_MAX), .aliases = {"t"}},
     {0},
@@ -236,18 +311,20 @@ static const struct syntax produce_syntax = {
     .uses = {{&after_option_set, offsetof(struct options, after)}},
     .surplus = ": use -n for the namespace, -d for the data",
     .description = "Store events and print their ids, each as soon as it is durable.",
-    .notes = "If the connection is lost, --lines and --json reconnect and continue. Events that "
-             "were not acknowledged are sent again: a few may be stored twice, but none are lost. "
-             "With --expect or --producer, none are stored twice.\n\n"
-             "--expect, --key and --producer need a majority of the nodes. Exit status 7 means "
-             "that no leader got the events in time, so they are not stored. With --expect, each "
-             "id is followed by the event's number and time.",
+    .notes =
+        "If the connection is lost, --lines and --json reconnect and continue. Events that "
+        "were not acknowledged are sent again: a few may be stored twice, but none are lost. "
+        "With --expect or --producer, none are stored twice.\n\n"
+        "--expect, --key, --producer and timers need a majority of the nodes. Exit status 7 means "
+        "that no leader got the events in time, so they are not stored. With --expect, each "
+        "id is followed by the event's number and time.",
     .examples = {"weir produce -n /food/breakfast/eggs -d 'I made some eggs'",
                  "weir produce -n /photos --file egg.jpg",
                  "tail -F access.log | weir produce -n /web/access --lines - --quiet",
                  "weir produce -n /food/lunch/salad -P 1042.1 --attr type=green",
                  "weir produce -n /orders -d 'two eggs' --replicas 2 --timeout 2s",
                  "weir produce -n /logins/9 -d x --ttl 1h",
+                 "weir produce -n /orders/7/timeout -d expired --delay 15m",
                  "weir produce -n /accounts/7 -d +100 -d -30 --expect 1",
                  "weir produce -n /mail -d hello --key order-42",
                  "tail -F log | weir produce -n /web --lines - --producer web1",
@@ -287,6 +364,8 @@ static int check_drafts(const struct options *options, const struct weir_draft *
         .expect = options->produce.expect,
         .key = options->produce.key,
         .producer = options->produce.producer,
+        .due_ms = options->produce.due_ms,
+        .delay_ms = options->produce.delay_ms,
     };
     weir_seed_keys(weir, seed);
     err = weir_produce(weir, drafts, count, &how, NULL);
@@ -313,6 +392,14 @@ static void say_success(const struct producer *producer, struct bytes name, bool
     if (producer->is_repeat && producer->options->key) {
         fprintf(stderr, "Already produced to %.*s with this key: nothing was stored again\n",
                 (int)to.length, (const char *)to.data);
+    } else if (producer_sets_timers(producer->options)) {
+        char due[TIMESTAMP_TEXT_LENGTH + 1];
+        bool shows_due = producer->due_ms != 0 && !producer->options->is_stream;
+        timestamp_format(producer->due_ms, due);
+        fprintf(stderr, "Successfully set %" PRIu64 " timer%s%s%.*s%s%s\n", producer->acknowledged,
+                producer->acknowledged == 1 ? "" : "s", to.length > 0 ? " for " : "",
+                (int)to.length, (const char *)to.data, shows_due ? ", due " : "",
+                shows_due ? due : "");
     } else {
         fprintf(stderr, "Successfully produced %" PRIu64 " event%s%s%.*s%s\n",
                 producer->acknowledged, producer->acknowledged == 1 ? "" : "s",

@@ -4,7 +4,9 @@
 
 #include <inttypes.h>
 
+#include "client-cli/common/views.h"
 #include "proto/text/calendar.h"
+#include "proto/text/transaction_json.h"
 
 static int append_plain(struct output *output, struct weir_id id, uint32_t nodes_durable,
                         struct produced_style style)
@@ -40,6 +42,24 @@ static int append_judged(struct output *output, const struct weir_produced *prod
                    : output_text(output, "%s %" PRIu64 " %s\n", id, number, time);
 }
 
+static int append_timer(struct output *output, const struct weir_produced *produced, uint32_t index,
+                        bool is_json)
+{
+    struct weir_id id = {.counter = produced->first.counter + index,
+                         .actor = produced->first.actor};
+    char text[WEIR_ID_TEXT_SIZE];
+    weir_id_format(id, text);
+    if (!is_json) {
+        return output_text(output, "%s\n", text);
+    }
+    struct json_writer to = {.out = &output->buffer};
+    json_write_format(&to, "{\"id\":\"%s\",\"repeated\":%s", text,
+                      produced->is_repeat ? "true" : "false");
+    transaction_json_write_timer(&to, id_from(id), produced->due_ms);
+    json_write(&to, "}\n");
+    return to.err;
+}
+
 int produced_text_append(struct output *output, const struct weir_produced *produced,
                          struct produced_style style)
 {
@@ -61,7 +81,8 @@ int produced_text_append(struct output *output, const struct weir_produced *prod
     char time[TIMESTAMP_TEXT_LENGTH + 1];
     timestamp_format(produced->timestamp_ms, time);
     for (uint32_t i = 0; i < produced->stored_count && err == 0; i++) {
-        err = append_judged(output, produced, i, time, style.is_json);
+        err = style.is_timer ? append_timer(output, produced, i, style.is_json)
+                             : append_judged(output, produced, i, time, style.is_json);
     }
     return err;
 }

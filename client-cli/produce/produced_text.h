@@ -7,6 +7,7 @@
 struct produced_style {
     bool is_json;
     bool shows_nodes; // JSON says how many nodes have the event
+    bool is_timer;
 };
 
 // Appends a line for each event of a successful result: its id, and its number and time if it has

@@ -128,6 +128,8 @@ int producer_add(struct producer *producer, const struct weir_draft *drafts, siz
         .expect = number > 0 ? WEIR_EXPECT_VERSION : options->expect,
         .version = number > 0 ? number - 1 : options->version,
         .key = options->key,
+        .due_ms = options->due_ms,
+        .delay_ms = options->delay_ms,
         .timeout_ms = options->timeout_ms > 0 ? options->timeout_ms : WEIR_TIMEOUT_NEVER,
     };
     if (number > 0 && options->renumbers) {
@@ -231,9 +233,11 @@ static int on_stored(struct producer *producer, const struct weir_produced *prod
     note_late(producer, produced);
     note_mixed(producer, produced);
     producer->version = produced->version;
+    producer->due_ms = produced->due_ms;
     producer->is_repeat = produced->is_repeat;
     struct produced_style style = {.is_json = producer->options->format == FORMAT_JSON,
-                                   .shows_nodes = producer->options->replicas > 0};
+                                   .shows_nodes = producer->options->replicas > 0,
+                                   .is_timer = producer_sets_timers(producer->options)};
     return producer->prints_ids ? produced_text_append(&producer->output, produced, style) : 0;
 }
 

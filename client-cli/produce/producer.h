@@ -36,12 +36,20 @@ struct producer_options {
     uint64_t version;
     const char *key;
     const char *producer;
+    uint64_t due_ms; // at most one of these two is not 0; the events then become timers
+    uint64_t delay_ms;
     uint32_t timeout_ms; // 0: no limit
 };
 
+static inline bool producer_sets_timers(const struct producer_options *options)
+{
+    return options->due_ms != 0 || options->delay_ms != 0;
+}
+
 static inline bool producer_has_conditions(const struct producer_options *options)
 {
-    return options->expect != WEIR_EXPECT_NO_NUMBER || options->key || options->producer;
+    return options->expect != WEIR_EXPECT_NO_NUMBER || options->key || options->producer ||
+           producer_sets_timers(options);
 }
 
 struct producer {
@@ -77,6 +85,7 @@ struct producer {
     struct sequences sequences;
     uint64_t acknowledged_later; // those of `acknowledged` that came after a refused event
     uint64_t version;            // the number of the last event that was acknowledged; 0: none
+    uint64_t due_ms;             // of the last timer that was acknowledged; 0: none
     bool is_repeat;              // the last result was that of an earlier request
     uint64_t version_ticket;     // identifies the request of producer_ask_version; 0: none is open
     uint64_t version_found;

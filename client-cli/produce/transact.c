@@ -14,6 +14,7 @@
 #include "client-cli/produce/produce_file.h"
 #include "client-cli/produce/producer.h"
 #include "client-cli/produce/transaction_parts.h"
+#include "proto/text/calendar.h"
 
 enum {
     LEADER_TIMEOUT_MS = 6000, // lets it hear "no leader" from two nodes
@@ -66,14 +67,18 @@ static const struct syntax transact_syntax = {
                    "or none. The parts are JSON objects in FILE or on standard input, one after "
                    "the other or in an array.",
     .notes =
-        "A numbered append, a condition, plain events and a trim:\n"
+        "A numbered append, a condition, plain events, a trim, a timer and a cancel:\n"
         "  {\"namespace\":\"/accounts/7\",\"expect\":3,\"events\":[{\"data\":-30}]}\n"
         "  {\"namespace\":\"/limits/7\",\"expect\":12}\n"
         "  {\"namespace\":\"/mail\",\"events\":[{\"data\":\"30 were sent\"}]}\n"
-        "  {\"namespace\":\"/positions/p\",\"trim\":{\"keep\":1}}\n\n"
+        "  {\"namespace\":\"/positions/p\",\"trim\":{\"keep\":1}}\n"
+        "  {\"namespace\":\"/late/7\",\"delay\":\"15m\",\"events\":[{\"data\":7}]}\n"
+        "  {\"namespace\":\"/late/6\",\"cancel\":\"1042.2\"}\n\n"
         "expect is a version, \"none\", \"exists\" or \"any\". An event has data or data_base64, "
         "and may have attributes, parent and ttl_ms; a plain event also its own namespace. A trim "
-        "keeps the newest events, or with {\"before\":N} those from number N on.\n\n"
+        "keeps the newest events, or with {\"before\":N} those from number N on. A timer has a "
+        "delay, or a time with its zone in \"at\". A cancel that comes too late does not fail the "
+        "transaction.\n\n"
         "A transaction needs a majority of the nodes. Exit status 10 means that a namespace is not "
         "at the expected version, and 7 that no leader got the transaction in time. Nothing is "
         "stored then.",
@@ -148,6 +153,11 @@ static bool next_result(void *context, struct part_result *result_out)
     };
     int err = step_next(&results->steps, &result_out->part);
     assert(err == 0);
+    if (result_out->part.kind == PART_TIMER) {
+        result_out->due_ms = result->number;
+        result_out->number = 0;
+    }
+    result_out->is_cancelled = result_out->part.kind == PART_CANCEL && result->removed > 0;
     return true;
 }
 
@@ -167,6 +177,23 @@ static int print_json(struct output *output, const struct weir_produced *produce
     return to.err;
 }
 
+// Follows the namespace.
+static int print_timer_part(struct output *output, const struct part_result *result)
+{
+    char id[EVENT_ID_TEXT_LENGTH + 1];
+    if (result->part.kind == PART_CANCEL) {
+        event_id_format(part_timer_id(&result->part), id);
+        return result->is_cancelled ? output_text(output, ": cancelled timer %s\n", id)
+                                    : output_text(output, ": timer %s is not waiting\n", id);
+    }
+    char due[TIMESTAMP_TEXT_LENGTH + 1];
+    event_id_format(result->first, id);
+    timestamp_format(result->due_ms, due);
+    return result->count == 1 ? output_text(output, ": set timer %s, due %s\n", id, due)
+                              : output_text(output, ": set %u timers from %s on, due %s\n",
+                                            result->count, id, due);
+}
+
 static int print_part(struct output *output, const struct part_result *result)
 {
     enum step_kind kind = result->part.kind;
@@ -178,6 +205,9 @@ static int print_part(struct output *output, const struct part_result *result)
     int err = status_append_shown(&output->buffer, result->part.name, "");
     if (err != 0) {
         return err;
+    }
+    if (part_kind_is_timer(kind)) {
+        return print_timer_part(output, result);
     }
     if (kind == PART_CHECK) {
         return output_text(output, ": at version %" PRIu64 "\n", result->version);

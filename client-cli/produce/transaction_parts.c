@@ -89,8 +89,19 @@ static struct weir_part part_of(const struct step *step, const struct weir_draft
         part.number = step->number;
         return part;
     }
+    if (step->kind == PART_CANCEL) {
+        part.kind = WEIR_PART_CANCEL;
+        part.name = keep_name(names, step->name);
+        part.timer = id_to(part_timer_id(step));
+        return part;
+    }
     part.expect = (enum weir_expect)step->expect;
-    part.version = step->number;
+    if (step->kind == PART_TIMER) {
+        part.due_ms = step->time_ms;
+        part.delay_ms = step->number;
+    } else {
+        part.version = step->number;
+    }
     if (step->kind == PART_CHECK) {
         part.kind = WEIR_PART_CHECK;
         part.name = keep_name(names, step->name);

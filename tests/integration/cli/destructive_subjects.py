@@ -92,6 +92,20 @@ class Stream(Subject):
                 self.values[letter] = client.call("XADD", self.ns, "*", "data", letter).decode()
 
 
+class Timers(Subject):
+    """The timers a, b, c and d wait for {ns}."""
+
+    untouched = "abcd"
+
+    def prepare(self) -> None:
+        for letter in "abcd":
+            self.values[letter] = post(self.node, f"/events{self.ns}?delay=1d", letter).json()["id"]
+
+    def left(self, node: Node) -> str:
+        timers = ask(node, "GET", f"/timers?namespace={self.ns}").json()["timers"]
+        return "".join(timer["data"] for timer in timers) or "-"
+
+
 class Policy(Subject):
     """A policy keeps the last four events."""
 

@@ -36,6 +36,7 @@ from destructive_subjects import (
     Sent,
     Stream,
     Subject,
+    Timers,
     Token,
 )
 
@@ -97,6 +98,15 @@ EVENTS = [
         "UNLINK {ns}/below", "refused", **COUNTED),
     Row(Group, "DEL {ns}", "done: -, to do none",
         "DEL {ns}/*", "zero", twice="zero", at_once="done done|zero", wrong_node="zero"),
+]
+
+TIMERS = [
+    Row(Timers, "weir timers cancel {b}", "done: acd",
+        "weir timers cancel", "invalid", wrong_node="refused"),
+    Row(Timers, "DELETE /timers/{b}", "done: acd",
+        "DELETE /timers/{c}?dry-run", "invalid", wrong_node="done"),
+    Row(Timers, "weir rm -n {ns} --yes", "done: -",
+        "weir rm {b} --yes", "missing|refused", **OF_A_NAME),
 ]
 
 SETTINGS = [
@@ -268,14 +278,14 @@ REPAIRS = [
 ]
 # fmt: on
 
-ROWS = EVENTS + SETTINGS + POSITIONS + COPIES + LINKS + CONNECTORS + MEMBERS + REPAIRS
+ROWS = EVENTS + TIMERS + SETTINGS + POSITIONS + COPIES + LINKS + CONNECTORS + MEMBERS + REPAIRS
 
 # The other commands and routes, by the reason why they need no row. GET and HEAD only read.
 HARMLESS = {
     "only reads": """
         weir get, weir last, weir trace, weir namespaces, weir status, weir ping, weir help,
         weir version,
-        weir followers, weir top, weir run list,
+        weir followers, weir top, weir run list, weir timers list, weir timers show,
         weir completion, weir blob get, weir subscriptions list, weir subscriptions show,
         weir retention list, weir cluster status, weir cluster verify, weir access list,
         weir access derive, weir link list, POST /erasures/{id},

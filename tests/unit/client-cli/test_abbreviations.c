@@ -15,7 +15,7 @@ static const struct {
     const char *recorded;
 } COMMANDS[] = {
     {&command_produce,
-     "after| after-|timeout at|tr ca| con|nect-timeout cop|y d|ata e|ncoding f|ile he|lp ho|st "
+     "after| after-|timeout att|r ca| con|nect-timeout cop|y d|ata e|ncoding f|ile he|lp ho|st "
      "i|n-flight ins|ecure j|son l|ines n|amespace o|utput pa|rent po|rt q|uiet r|eplicas "
      "sk|ip-bad-lines s|ocket t|imeout tl|s to|ken-file u|sage verb|ose vers|ion"},
     {&command_consume,
