@@ -31,9 +31,9 @@ def member_of_first_format(folder):
 @test
 def a_new_cluster_has_format_2_at_every_member(folder):
     with Cluster(folder, 3) as cluster:
-        expect_equal(formats(*cluster.running()), [3, 3, 3], "formats")
-        expect("Format:    3\n" in cluster[2].weir("cluster", "status").stdout, "no format shown")
-        expect("already has format 3" in upgrade(cluster[3]).stdout, "the upgrade did something")
+        expect_equal(formats(*cluster.running()), [4, 4, 4], "formats")
+        expect("Format:    4\n" in cluster[2].weir("cluster", "status").stdout, "no format shown")
+        expect("already has format 4" in upgrade(cluster[3]).stdout, "the upgrade did something")
 
 
 @test
@@ -50,11 +50,11 @@ def the_upgrade_needs_every_member_and_returns_when_all_have_followed(folder):
         cluster[3].start()
         wait_for_one_cluster(*cluster.running())
         said = upgrade(cluster[1]).stdout
-        expect_equal(said, "the cluster now has format 3; all 3 members know it\n", "the answer")
+        expect_equal(said, "the cluster now has format 4; all 3 members know it\n", "the answer")
         for node in cluster.running():
             node.kill()
         for node in cluster.nodes.values():
-            expect_equal(formats(node.start()), [3], f"format of node {node.number} alone")
+            expect_equal(formats(node.start()), [4], f"format of node {node.number} alone")
             node.kill()
 
 
@@ -89,7 +89,7 @@ def a_member_that_missed_the_upgrade_follows_when_it_returns(folder):
         wait_until(lambda: "actor 2" in upgrade(cluster[1]).stdout, "actor 2 is named")
         cluster[2].start()
         wait_until(cluster[2].events, "the event has come")
-        expect_equal(formats(cluster[2]), [3], "format")
+        expect_equal(formats(cluster[2]), [4], "format")
 
 
 @test
@@ -106,11 +106,11 @@ def a_member_that_cannot_write_the_format_takes_no_events(folder):
         cluster[1].options.append("--start-wait=100ms")
         wait_until(cluster[1].start().may_produce, "node 1 may produce")
         cluster[1].produce("/a", "y")
-        cluster[2].process.stderr.wait_line("cannot write format 3")
+        cluster[2].process.stderr.wait_line("cannot write format 4")
         expect_equal((formats(cluster[2]), cluster[2].events()), ([1], before), "node 2")
         os.rmdir(obstacle)
         cluster.wait_equal()
-        expect_equal(formats(cluster[2]), [3], "format")
+        expect_equal(formats(cluster[2]), [4], "format")
 
 
 @test
@@ -118,7 +118,7 @@ def new_nodes_and_unused_founders_take_the_format_of_the_cluster_that_they_join(
     old = member_of_first_format(os.path.join(folder, "old"))
     founder = Member(os.path.join(folder, "founder")).start_with()
     wait_until(founder.may_produce, "a cluster is founded")
-    expect_equal(formats(founder), [3], "format of the unused founder")
+    expect_equal(formats(founder), [4], "format of the unused founder")
     fresh = Member(os.path.join(folder, "fresh")).start_with(old)
     wait_for_one_cluster(old, fresh)
     founder.start_with(old)
@@ -166,7 +166,7 @@ def exported_events_begin_a_cluster_of_format_2(folder):
     node.weir("export", export)
     run_weir("import", export, "--data-dir", new.data, env=WITH_SERVER)
     wait_until(new.start_with().may_produce, "a cluster is founded")
-    expect_equal(formats(new), [3], "format")
+    expect_equal(formats(new), [4], "format")
 
 
 if __name__ == "__main__":

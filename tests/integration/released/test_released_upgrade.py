@@ -9,7 +9,7 @@ from harness.resp_client import Resp
 from harness.weir_test import SERVER, Process, expect, expect_equal, main, run_weir, slow_test
 from harness.weir_test import wait_until
 
-CANNOT_READ = r"the cluster has format 3, which weir 0\.[12]\.0 cannot read: upgrade that node"
+CANNOT_READ = r"the cluster has format 4, which weir 0\.[12]\.0 cannot read: upgrade that node"
 
 
 def member(folder, name, program=SERVER):
@@ -53,7 +53,7 @@ def format_3_waits_for_every_member(folder, version):
     for program in (SERVER, old, SERVER):
         wait_for_one_cluster(run_as(one, program), run_as(two, program))
     one.weir("cluster", "upgrade", "--yes")
-    expect_equal([format_of(one), format_of(two)], [3, 3], "formats")
+    expect_equal([format_of(one), format_of(two)], [4, 4], "formats")
     one.stop()
     one.program = old
     expect_refused(*one.arguments())
@@ -76,7 +76,7 @@ def the_way_back_is_open_until_the_upgrade(folder, version):
         two.produce("/a", "y")
     two.weir("cluster", "upgrade", "--yes")
     for node in (one, two):
-        expect_equal((format_of(node), len(node.events())), (3, 4), "format and events")
+        expect_equal((format_of(node), len(node.events())), (4, 4), "format and events")
     one.stop()
     one.program = old
     expect_refused(*one.arguments())
@@ -99,7 +99,7 @@ def an_old_member_that_missed_the_upgrade_is_refused_until_it_is_upgraded(folder
         wait_until(lambda n=node: n.has_alarm("version"), "an alarm")
     expect_equal(late.events(), [], "events at the old member")
     wait_for_one_cluster(new, run_as(late, SERVER))
-    expect_equal(format_of(late), 3, "format")
+    expect_equal(format_of(late), 4, "format")
 
 
 @each_format_1_version
