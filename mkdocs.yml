@@ -48,6 +48,7 @@ nav:
       - Coming from EventStore: eventstore.md
   - Use:
       - Subscriptions: subscriptions.md
+      - Timers: timers.md
       - Event sourcing: event-sourcing.md
       - Retention: retention.md
       - Programs: programs.md

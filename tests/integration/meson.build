@@ -260,6 +260,11 @@ integration_tests = {
     'tuning': 180,
     'worker_filters': 60,
   },
+  'timers': {
+    'timers_cli': 180,
+    'timers_http': 180,
+    'timers_reach': 300,
+  },
 }
 # All files run with the address sanitizer too, except those about packaging and the manual's site,
 # and those whose released programs and tests cannot work with a sanitized build.

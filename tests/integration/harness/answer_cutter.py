@@ -17,6 +17,7 @@ class AnswerCutter:
         self.cuts = 0
         self.is_mute = False  # sets the budget to 0, also for the open connections
         self.refused = None  # a request with these bytes ends its connection
+        self.unanswered = None  # the next request with these bytes sets `cuts_next`
         self.cuts_next = False  # the next answer, on any connection, is cut off before it begins
         self.listener = socket.create_server(("127.0.0.1", 0))
         self.port = self.listener.getsockname()[1]
@@ -62,6 +63,8 @@ class AnswerCutter:
             while piece := client.recv(65536):
                 if self.refused and self.refused in piece:
                     break
+                if self.unanswered and self.unanswered in piece:
+                    self.unanswered, self.cuts_next = None, True
                 if piece.startswith(b"GET /livez "):
                     probing.set()
                 else:
