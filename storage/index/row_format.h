@@ -1,7 +1,8 @@
 // The keys and values of rows in the family INDEX_ROWS.
 //
-// A key begins with its kind (1 byte). The kinds 'h' and 'r' belong to key_table.c. In the others,
-// the length of the namespace (2) and the namespace follow, and then:
+// A key begins with its kind (1 byte). The kinds 'h' and 'r' belong to key_table.c, and 'c', 'd',
+// 'f' and 't' to calendar.c. In the others, the length of the namespace (2) and the namespace
+// follow, and then:
 //   'n'  a block of runs: its last number (8), inverted, and its actor (2)
 //   'p'  a request: the length of its producer's name (1), the name, and the id of its last event
 //        (counter 8, actor 2), inverted

@@ -1,7 +1,7 @@
 // A row follows from its chunk alone, so rows need no part. Runs and keys are gathered in the tail,
 // which takes an eighth of the indexer's memory, and are written many to a value. The rows of named
-// producers are written at once. All reach the disk before the state that covers their chunk. A
-// crash can leave rows above the state: readers skip those until the chunk is added again.
+// producers and timers are written at once. All reach the disk before the state that covers their
+// chunk. A crash can leave rows above the state: readers skip those until the chunk is added again.
 //
 // Such rows would be wrong if the log had lost their chunk. So the newest chunk with rows is noted
 // before its rows, and a start compares that note with the log.
@@ -11,6 +11,7 @@
 #include <assert.h>
 
 #include "proto/base/planted.h"
+#include "storage/index/calendar.h"
 #include "storage/index/row_tail.h"
 #include "storage/numbered_names.h"
 
@@ -231,9 +232,35 @@ static int add_event(struct index *index, const struct chunk_header *header, str
     return add_request(index, event->name, &origin, row);
 }
 
+// A timer's key counts in its target. The stub of a SET has only that key.
+static int add_system_event(struct index *index, const struct chunk_header *header,
+                            struct event_id id, const struct event *event)
+{
+    const struct bytes target = timer_target_of(event->name);
+    struct timer_note note;
+    bool is_note = timer_note_decode(event, &note);
+    if (!is_note && target.length == 0) {
+        return 0;
+    }
+    note_chunk(&index->rows, header);
+    int err = note_newest(index);
+    if (err || is_note) {
+        return err ? err : calendar_put_note(index, &note, id);
+    }
+    struct timer_row timer;
+    if (timer_set_decode(event, id, &timer)) {
+        err = calendar_put_set(index, &timer, header->first, (uint32_t)event->encoded.length);
+    }
+    struct event_origin origin;
+    if (err == 0 && event_origin_of(event, &origin)) {
+        err = add_request(index, target, &origin, (struct row){.id = id});
+    }
+    return err;
+}
+
 int index_rows_add(struct index *index, const struct chunk_header *header, struct bytes body)
 {
-    bool may_have_rows = header->actor >= SERIES_ACTOR_MIN && !(header->flags & CHUNK_HAS_SYSTEM);
+    bool may_have_rows = header->actor >= SERIES_ACTOR_MIN;
     index->rows.is_inside_slot = may_have_rows && header->open > 0;
     if (!may_have_rows) {
         return 0;
@@ -243,7 +270,8 @@ int index_rows_add(struct index *index, const struct chunk_header *header, struc
         struct event_id id = {.counter = header->first + i, .actor = header->actor};
         struct event event;
         event_next_trusted(&body, &event);
-        int err = add_event(index, header, id, &event, &run);
+        int err = header->flags & CHUNK_HAS_SYSTEM ? add_system_event(index, header, id, &event)
+                                                   : add_event(index, header, id, &event, &run);
         if (err) {
             return err;
         }

@@ -8,6 +8,7 @@
 
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
+#include "storage/index/calendar.h"
 #include "storage/numbered_names.h"
 
 // The events of a chunk that are not removed.
@@ -18,6 +19,7 @@ struct chunk_names {
     struct hash128 hashes[CHUNK_EVENTS_MAX];
     uint32_t bytes[CHUNK_EVENTS_MAX];
     uint64_t repeated; // bit i: the name of i - 1
+    struct shared_name shared[CHUNK_EVENTS_MAX];
 };
 
 static void parse_chunk(const struct index *index, const struct chunk_header *header,
@@ -34,6 +36,9 @@ static void parse_chunk(const struct index *index, const struct chunk_header *he
             continue;
         }
         unsigned i = names->count++;
+        if (header->flags & CHUNK_HAS_SYSTEM) {
+            event.name = calendar_indexed_name(event.name, &names->shared[i]);
+        }
         names->places[i] = place;
         names->names[i] = event.name;
         names->bytes[i] = (uint32_t)event.encoded.length;

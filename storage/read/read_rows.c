@@ -5,6 +5,7 @@
 
 #include "storage/index/rows.h"
 #include "storage/indexer/indexer.h"
+#include "storage/read/read_timers.h"
 #include "storage/read/read_trimmed.h"
 #include "storage/read/remaining.h"
 #include "storage/read/steps.h"
@@ -95,7 +96,9 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
     read->view.hides_by = gone_serial(remaining->store->gone);
     for (uint32_t i = 0; i < read->rows.lookups_count; i++) {
         struct row_lookup *lookup = &read->rows.lookups[i];
-        int err = answer_lookup(remaining, reader, lookup, &read->reason);
+        int err = lookup->kind == ROW_TIMER
+                      ? read_timer_lookup(remaining->store, reader, read, lookup)
+                      : answer_lookup(remaining, reader, lookup, &read->reason);
         if (err) {
             return err;
         }
@@ -109,6 +112,10 @@ static int answer_lookups(struct remaining *remaining, struct row_reader *reader
             read->rows.ordinal_min = ordinal;
             return READ_AGAIN;
         }
+    }
+    int err = read->rows.timers ? read_timers(remaining->store, reader, read) : 0;
+    if (err) {
+        return err;
     }
     read->rows.ordinal = reader->watermark.ordinal;
     read->done = true;

@@ -3,6 +3,7 @@
 // damaged chunk. It keeps no iterator between steps, because that would keep old tables on the
 // disk.
 
+#include "storage/index/calendar.h"
 #include "storage/indexer/indexer.h"
 #include "storage/read/index_choice.h"
 #include "storage/removal/sweep_state.h"
@@ -116,12 +117,25 @@ static void leave_index(struct sweep_search *search)
     search->filter = NULL;
 }
 
+static int filter_of_indexed_names(const struct filter_entry *names, size_t count,
+                                   struct filter **filter_out)
+{
+    struct filter_entry indexed[PATTERNS_MAX];
+    struct shared_name shared[PATTERNS_MAX];
+    struct reason ignored;
+    assert(count <= PATTERNS_MAX);
+    for (size_t i = 0; i < count; i++) {
+        indexed[i] = names[i];
+        indexed[i].text = calendar_indexed_name(names[i].text, &shared[i]);
+    }
+    return filter_new(indexed, count, filter_out, &ignored);
+}
+
 int sweep_search_use_index(struct store *store, struct sweep_search *search,
                            const struct filter_entry *names, size_t count)
 {
     struct index_cursor *cursor;
-    struct reason ignored;
-    int result = filter_new(names, count, &search->filter, &ignored);
+    int result = filter_of_indexed_names(names, count, &search->filter);
     if (result == 0) {
         const struct index_scan scan = {
             .counters = version_vector_distance(&search->lower, &search->upper),
