@@ -4,7 +4,7 @@
 #include "storage/hole_marks.h"
 
 #include "proto/base/hash.h"
-#include "proto/model/numbered.h"
+#include "proto/model/timer.h"
 #include "storage/removal/gone.h"
 
 void hole_marks_init(struct hole_marks *marks, uint64_t seed)
@@ -21,6 +21,11 @@ void hole_marks_deinit(struct hole_marks *marks)
 static atomic_uint_fast64_t *mark_of(struct hole_marks *marks, struct bytes name)
 {
     return &marks->by_name[hash64_keyed(name, marks->seed) % HOLE_MARKS_COUNT];
+}
+
+static atomic_uint_fast64_t *timer_mark_of(struct hole_marks *marks, struct bytes target)
+{
+    return &marks->of_timers[hash64_keyed(target, marks->seed) % HOLE_MARKS_COUNT];
 }
 
 static bool may_leave_holes(const struct removal *removal)
@@ -83,7 +88,10 @@ void hole_marks_note(struct hole_marks *marks, struct list_node *removals)
     LIST_FOR_EACH(removals, link)
     {
         const struct pending_removal *pending = container_of(link, struct pending_removal, link);
-        if (may_leave_holes(&pending->removal)) {
+        const struct bytes target = timer_target_of(pending->removal.names.text);
+        if (target.length > 0) {
+            atomic_store(timer_mark_of(marks, target), pending->serial);
+        } else if (may_leave_holes(&pending->removal)) {
             mark_names(marks, &pending->removal, pending->serial);
         }
     }
@@ -94,6 +102,11 @@ uint64_t hole_marks_serial(struct hole_marks *marks, struct bytes name)
     uint64_t of_all = atomic_load(&marks->of_all);
     uint64_t own = atomic_load(mark_of(marks, name));
     return own > of_all ? own : of_all;
+}
+
+uint64_t hole_marks_timer_serial(struct hole_marks *marks, struct bytes target)
+{
+    return atomic_load(timer_mark_of(marks, target));
 }
 
 struct hole_span hole_marks_span(struct hole_marks *marks, struct bytes name, uint64_t serial)

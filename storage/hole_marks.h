@@ -26,8 +26,9 @@ struct hole_record {
 // Serials of removals. The commit writes them, and any thread reads them.
 struct hole_marks {
     uint64_t seed;
-    atomic_uint_fast64_t of_all;                    // the removal does not list its names
-    atomic_uint_fast64_t by_name[HOLE_MARKS_COUNT]; // names share a mark by their hash
+    atomic_uint_fast64_t of_all;                      // the removal does not list its names
+    atomic_uint_fast64_t by_name[HOLE_MARKS_COUNT];   // names share a mark by their hash
+    atomic_uint_fast64_t of_timers[HOLE_MARKS_COUNT]; // likewise, for the removals of their timers
 
     pthread_mutex_t lock;                           // for the members below
     struct hole_record records[HOLE_RECORDS_COUNT]; // a ring
@@ -44,6 +45,9 @@ void hole_marks_note(struct hole_marks *marks, struct list_node *removals);
 
 // No removal after the returned serial has left a hole in the namespace. 0: no removal has at all.
 uint64_t hole_marks_serial(struct hole_marks *marks, struct bytes name);
+
+// No removal of this run after the returned serial has taken timers of the target.
+uint64_t hole_marks_timer_serial(struct hole_marks *marks, struct bytes target);
 
 // Returns a span that includes all holes that the removals after `serial` have left in the
 // namespace. The serial must not be older than the start of the store.

@@ -151,8 +151,10 @@ storage_sources = files(
   'removal/sweep_search.c',
   'removal/sweep_signals.c',
   'removal/sweep_stubs.c',
+  'removal/sweep_timers.c',
   'removal/sweep_trims.c',
   'removal/sweep_ttl.c',
+  'removal/timer_lists.c',
   'removal/trim_floor.c',
   'removal/ttl_list.c',
 )

@@ -188,3 +188,8 @@ uint64_t store_holes_serial(struct store *store, struct bytes name)
 {
     return hole_marks_serial(&store->hole_marks, name);
 }
+
+uint64_t store_timer_removals_serial(struct store *store, struct bytes target)
+{
+    return hole_marks_timer_serial(&store->hole_marks, target);
+}

@@ -37,7 +37,7 @@ enum { LOG_FORMAT = 1 };
 #define META_RECORD "record/"
 enum { RECORD_PREFIX_LENGTH = 7, RECORD_KEY_BYTES_MAX = 200 };
 #define META_SYSTEM "system/"         // and the key of a chunk with CHUNK_HAS_SYSTEM
-#define META_REMOVAL_CHUNKS "remove/" // the same for some that hold only removals
+#define META_REMOVAL_CHUNKS "remove/" // the same for some that hold only removals or timers
 // The value of META_SYSTEM if the chunk's changes have copies. Versions up to 1.0.0 write "1".
 #define SYSTEM_CHUNK_COPIED "2"
 enum { SYSTEM_PREFIX_LENGTH = 7 };
@@ -47,6 +47,7 @@ struct totals {
     uint64_t bytes;
     uint64_t chunks;
     uint64_t system_events; // a part of `events`; not stored, but counted at each start
+    uint64_t timer_events;  // of all chunks of timers that the commit has listed (removal_chunks.c)
 };
 enum { TOTALS_LENGTH = 24 };
 
@@ -264,6 +265,9 @@ enum { STRAND_NONE = 1 };
 // Puts the chunk, its strand record and its arrival into the batch, and lists a system chunk.
 void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
                       struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal);
+// The same without the listing.
+void strand_put_unlisted_chunk(struct disk_batch *batch, const struct chunk_header *header,
+                               struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal);
 // Lists a system chunk whose changes have their copies (change_copies.h).
 void strand_list_system_chunk(struct disk_batch *batch, struct event_id first);
 // Takes the chunk off the list of system chunks, if it is there. Unless the caller is the sweep,
@@ -348,12 +352,20 @@ void store_repair_first(struct store *store, uint16_t actor, uint64_t first);
 int64_t removal_chunks_set(struct disk *log, struct disk_batch *batch, struct event_id first,
                            uint8_t events);
 void removal_chunks_add_count(struct disk *log, struct disk_batch *batch, int64_t change);
+// For the sweep: sets the events of a chunk of timers, like removal_chunks_set.
+int64_t removal_chunks_set_timers(struct disk *log, struct disk_batch *batch, struct event_id first,
+                                  uint8_t events);
+// For the commit: lists a new chunk of timers, and raises `totals->timer_events`.
+void removal_chunks_add_timers(struct disk_batch *batch, const struct chunk_header *header,
+                               struct totals *totals);
 // For anybody else: takes a chunk off the list, and lets the next start count again.
 void removal_chunks_forget(struct disk_batch *batch, struct event_id first);
 
-// Set the events of one chunk (0 if it is not listed), or at a start those of all. ERR_*.
+// Sets the events of one chunk, or 0 if it is not listed. ERR_*.
 int removal_chunks_find(struct disk *log, struct event_id first, uint64_t *events_out) MUST_CHECK;
-int removal_chunks_count(struct store *store, uint64_t *events_out) MUST_CHECK;
+// At a start: sets the events of all listed chunks, and loads `totals->timer_events`. ERR_*.
+int removal_chunks_count(struct store *store, struct totals *totals,
+                         uint64_t *events_out) MUST_CHECK;
 
 // --- commit/commit_queue.c -----------------------------------------------------------------------
 

@@ -59,8 +59,8 @@ int strand_get(struct disk *log, struct event_id first, struct chunk_place *plac
     return result;
 }
 
-void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
-                      struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal)
+void strand_put_unlisted_chunk(struct disk_batch *batch, const struct chunk_header *header,
+                               struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal)
 {
     const struct event_id first = {.counter = header->first, .actor = header->actor};
     uint8_t chunk_key[EVENT_ID_KEY_LENGTH];
@@ -84,8 +84,14 @@ void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *heade
                    bytes_of(strand_value, header->gone ? STRAND_THIN_LENGTH : STRAND_VALUE_LENGTH));
     disk_batch_put(batch, LOG_ARRIVALS, bytes_of(arrival_key, sizeof arrival_key),
                    bytes_of(arrival_value, sizeof arrival_value));
+}
+
+void strand_put_chunk(struct disk_batch *batch, const struct chunk_header *header,
+                      struct bytes chunk, uint64_t timestamp_ms_max, uint64_t ordinal)
+{
+    strand_put_unlisted_chunk(batch, header, chunk, timestamp_ms_max, ordinal);
     if (header->flags & CHUNK_HAS_SYSTEM) {
-        strand_list_system_chunk(batch, first);
+        strand_list_system_chunk(batch, (struct event_id){header->first, header->actor});
     }
 }
 

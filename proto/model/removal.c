@@ -31,6 +31,13 @@ static bool is_removable(struct bytes name)
            namespace_is_imports(name);
 }
 
+// Only `weir rm` of a target writes such a removal. No client may name it, and no pattern takes a
+// timer.
+static bool is_of_timers(const struct removal *removal)
+{
+    return removal->names.is_exact && namespace_is_timer(removal->names.text);
+}
+
 int removal_names_check(const struct filter_entry *names, struct reason *reason)
 {
     if (!is_removable(names->text)) {
@@ -105,7 +112,8 @@ int removal_decode(struct bytes data, struct removal *removal_out)
         .is_erasure = data.data[1] & FLAG_ERASURE,
     };
     struct reason ignored;
-    int err = removal_names_check(&removal.names, &ignored);
+    int err = is_of_timers(&removal) ? namespace_validate(removal.names.text, &ignored)
+                                     : removal_names_check(&removal.names, &ignored);
     if (err) {
         return err == ERR_MEMORY ? err : ERR_INVALID;
     }
@@ -150,7 +158,7 @@ uint64_t removal_positions(const struct removal *removal, struct event_id first,
 bool removal_matches_name(const struct removal *removal, const struct glob *glob, struct bytes name)
 {
     assert((glob == NULL) == removal->names.is_exact);
-    if (!is_removable(name)) {
+    if (!is_removable(name) && !is_of_timers(removal)) {
         return false;
     }
     return glob ? glob_matches(glob, name) : bytes_equal(removal->names.text, name);

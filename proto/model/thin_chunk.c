@@ -20,7 +20,7 @@ void thin_scratch_deinit(struct thin_scratch *scratch)
 uint64_t chunk_stub_candidates(const struct chunk_header *header, struct bytes plain_body)
 {
     uint64_t positions = 0;
-    if (header->actor < SERIES_ACTOR_MIN || (header->flags & CHUNK_HAS_SYSTEM)) {
+    if (header->actor < SERIES_ACTOR_MIN) {
         return 0;
     }
     for (unsigned i = 0; i < header->count; i++) {

@@ -1,12 +1,13 @@
-// Lets the sweep drop the superseded events of durable subscriptions (sweep_checkpoints.c).
+// Lets the sweep drop the superseded events of durable subscriptions (sweep_checkpoints.c), and the
+// records of timers that have ended (sweep_timers.c).
 //
 // A reset or deletion counts only if it lies before its actor's seal, and not on a forked branch.
 // Both are certain once every member holds it and none has found a fork. So the store is told which
 // events all members have held for some seconds.
 //
 // A log may have holes only after its first removal, and the rest of the node relies on that. If
-// events of subscriptions pile up in a log without removals, the node therefore stores a removal
-// that takes nothing.
+// a log without removals gets a timer, or events of subscriptions pile up in it, the node therefore
+// stores a removal that takes nothing.
 
 #include "proto/model/format.h"
 #include "proto/model/subscription_event.h"
@@ -41,7 +42,9 @@ static void start_sweep_if_due(struct retention *retention)
 {
     struct superseded *superseded = &retention->superseded;
     struct service *service = retention->service;
-    if (superseded->events_count < EVENTS_BEFORE_SWEEP || superseded->writer.is_writing ||
+    bool is_wanted =
+        superseded->events_count >= EVENTS_BEFORE_SWEEP || store_has_timers(service->node->store);
+    if (!is_wanted || superseded->writer.is_writing ||
         !instant_reached(superseded->next_write, service->now) ||
         store_has_removals(service->node->store)) {
         return;
@@ -118,7 +121,8 @@ void superseded_turn(struct retention *retention)
     struct service *service = retention->service;
     struct version_vector held = {0};
     struct reason ignored;
-    if (superseded->events_count == 0 || !instant_reached(superseded->next_look, service->now)) {
+    if ((superseded->events_count == 0 && !store_has_timers(service->node->store)) ||
+        !instant_reached(superseded->next_look, service->now)) {
         return;
     }
     superseded->next_look = instant_add(service->now, duration_ms(LOOK_MS));

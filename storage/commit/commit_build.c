@@ -80,6 +80,25 @@ static int builder_reserve(struct builder *builder, size_t length)
     return 0;
 }
 
+static int list_chunk(struct store *store, const struct chunk_header *header, struct bytes chunk)
+{
+    struct disk_batch *batch = store->commit->batch;
+    bool is_of_timers = false;
+    if (header->flags & CHUNK_HAS_SYSTEM) {
+        int err = sweep_list_timers(store, batch, header, chunk, &is_of_timers);
+        if (err) {
+            return err;
+        }
+        if (is_of_timers) {
+            removal_chunks_add_timers(batch, header, &store->commit->totals);
+        } else {
+            strand_list_system_chunk(batch, (struct event_id){header->first, header->actor});
+        }
+    }
+    sweep_note_chunk(store, batch, header, is_of_timers);
+    return 0;
+}
+
 // Puts the chunk that stands at the end of the builder's block into the batch and moves its head.
 static int builder_put(struct builder *builder, const struct chunk_header *header, size_t length)
 {
@@ -101,11 +120,14 @@ static int builder_put(struct builder *builder, const struct chunk_header *heade
                      builder->block->length - length)) {
         return ERR_MEMORY;
     }
-    strand_put_chunk(store->commit->batch, header, bytes_of(chunk, length), head->timestamp_ms_max,
-                     store->commit->ordinal);
+    strand_put_unlisted_chunk(store->commit->batch, header, bytes_of(chunk, length),
+                              head->timestamp_ms_max, store->commit->ordinal);
     store->commit->must_write = true;
     store->commit->has_thin_chunk |= header->gone != 0;
-    sweep_note_chunk(store, store->commit->batch, header);
+    int result = list_chunk(store, header, bytes_of(chunk, length));
+    if (result != 0) {
+        return result;
+    }
     builder->block->chunks++;
     builder->block->events += chunk_events(header);
     store->commit->totals.chunks++;

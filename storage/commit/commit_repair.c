@@ -205,8 +205,15 @@ static void put_thin_chunk(struct store *store, struct bytes chunk,
     chunk_header_load(chunk.data, &header);
     strand_put_chunk(store->commit->batch, &header, chunk, record->timestamp_ms_max,
                      record->ordinal);
-    sweep_note_chunk(store, store->commit->batch, &header);
+    sweep_note_chunk(store, store->commit->batch, &header, false);
     store->commit->has_thin_chunk = true;
+}
+
+static int list_due_events(struct store *store, const struct chunk_header *header,
+                           struct bytes chunk)
+{
+    int err = ttl_list_add(store->ttl, store->commit->batch, header, chunk);
+    return err ? err : sweep_list_timers(store, store->commit->batch, header, chunk, NULL);
 }
 
 // Writes the copy without the events that the record lacks. ERR_MEMORY.
@@ -228,7 +235,7 @@ static int put_thin_copy(struct store *store, const struct append *append,
                               (struct event_id){.counter = place->first, .actor = place->actor});
     }
     put_thin_chunk(store, buffer_bytes(&chunk), &place->record);
-    err = ttl_list_add(store->ttl, store->commit->batch, &header, buffer_bytes(&chunk));
+    err = list_due_events(store, &header, buffer_bytes(&chunk));
     buffer_deinit(&chunk);
     if (err) {
         return err;
@@ -263,7 +270,7 @@ static int repair_with_copy(struct store *store, struct append *append,
     uint8_t key[EVENT_ID_KEY_LENGTH];
     event_id_encode_key((struct event_id){.counter = copy->first, .actor = copy->actor}, key);
     disk_batch_put(store->commit->batch, LOG_CHUNKS, bytes_of(key, sizeof key), append->bytes);
-    return ttl_list_add(store->ttl, store->commit->batch, copy, append->bytes);
+    return list_due_events(store, copy, append->bytes);
 }
 
 // --- Empty ranges --------------------------------------------------------------------------------

@@ -169,7 +169,7 @@ static int count_system_chunk(void *context, struct bytes key, struct bytes valu
 int store_count_system_events(struct store *store)
 {
     struct system_count count = {.log = store->log};
-    int result = removal_chunks_count(store, &count.events);
+    int result = removal_chunks_count(store, &store->commit->totals, &count.events);
     if (result == 0) {
         result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &count.strands);
     }

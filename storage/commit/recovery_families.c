@@ -7,6 +7,7 @@
 #include "proto/model/thin_chunk.h"
 #include "storage/commit/commit.h"
 #include "storage/removal/gone_records.h"
+#include "storage/removal/timer_lists.h"
 #include "storage/removal/ttl_list.h"
 #include "storage/store_state.h"
 
@@ -275,9 +276,9 @@ static bool is_left_over(struct store *store, unsigned family, struct bytes key,
     return false;
 }
 
-// `meta` may be older or newer than the chunks, so their entries in the list DUE_TTL may be
-// missing.
-static int list_ttls(struct store *store)
+// `meta` may be older or newer than the chunks, so their entries in the lists of due chunks may
+// be missing.
+static int list_due_chunks(struct store *store)
 {
     struct torn torn = {.log = store->log, .batch = disk_batch_new(store->log)};
     struct disk_iterator *chunks = NULL;
@@ -298,6 +299,7 @@ static int list_ttls(struct store *store)
         struct event_id id = event_id_decode_key(key.data);
         if (chunk_is_sound(id.actor, id.counter, chunk, &header)) {
             err = ttl_list_add(store->ttl, torn.batch, &header, chunk);
+            err = err ? err : timer_lists_add(torn.batch, &header, chunk, &TIMER_TIMES_NONE, NULL);
         }
         err = err == 0 || err == ERR_CORRUPT ? torn_write(&torn, BATCH_BYTES) : err;
     }
@@ -316,7 +318,7 @@ int recover_families(struct store *store)
 {
     int result = gone_unsettle_all(store);
     if (result == 0) {
-        result = list_ttls(store);
+        result = list_due_chunks(store);
     }
     for (unsigned family = LOG_CHUNKS; family <= LOG_ARRIVALS && result == 0; family++) {
         struct disk_iterator *iterator;

@@ -36,14 +36,16 @@ int due_list_read(struct disk *log, enum due_list list, struct due_entry after, 
 {
     uint8_t room[KEY_LENGTH];
     struct bytes start = key_encode(list, after, room);
+    uint8_t limit[PREFIX_LENGTH] = META_DUE;
+    limit[PREFIX_LENGTH - 1] = (uint8_t)(list + 1); // later lists may begin with many tombstones
     struct disk_iterator *iterator;
     size_t count = 0;
-    int err = disk_iterator_open(log, LOG_META, DISK_READ_POINT, &iterator);
+    int err = disk_iterator_open(log, LOG_META, DISK_READ_RANGES, &iterator);
     if (err) {
         return err;
     }
-    for (disk_iterator_seek(iterator, start); count < count_max && disk_iterator_is_valid(iterator);
-         disk_iterator_next(iterator)) {
+    disk_iterator_seek_below(iterator, start, bytes_of(limit, sizeof limit));
+    for (; count < count_max && disk_iterator_is_valid(iterator); disk_iterator_next(iterator)) {
         struct bytes key = disk_iterator_key(iterator);
         if (key.length != KEY_LENGTH || memcmp(key.data, start.data, PREFIX_LENGTH) != 0) {
             break;

@@ -12,7 +12,8 @@
 enum due_list {
     DUE_REVISIT = 'r',    // the sweep may be able to drop stubs of the chunk, or to merge it
     DUE_TTL = 't',        // the time to live of one of its events ends (ttl_list.h)
-    DUE_TIMER = 'w',      // one of its timers may have fired, or was cancelled
+    DUE_CANCELLED = 'v',  // this and the next two: see timer_lists.h
+    DUE_TIMER = 'w',      // one of its timers may have fired
     DUE_TIMER_NOTE = 'x', // one of its CANCEL or FIRED records may be superseded
 };
 

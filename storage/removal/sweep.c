@@ -21,6 +21,9 @@ int sweep_open(struct store *store)
     store->sweep = sweep;
     uint64_t ignored_ms;
     int err = ttl_list_refresh(store->ttl, store->log, &ignored_ms);
+    if (err == 0) {
+        err = sweep_timers_open(store);
+    }
     return err ? err : sweep_ledger_load(store->log, &sweep->ledger);
 }
 
@@ -33,6 +36,7 @@ void sweep_close(struct store *store)
     sweep_edit_deinit(&sweep->edit);
     sweep_round_deinit(&sweep->round);
     sweep_checkpoints_deinit(&sweep->checkpoints);
+    version_vector_deinit(&sweep->timers.erased);
     version_vector_deinit(&sweep->held_by_all);
     pthread_cond_destroy(&sweep->woken);
     pthread_mutex_destroy(&sweep->lock);
@@ -83,7 +87,7 @@ static bool run_task(struct store *store, int (*task)(struct store *store))
 bool store_step_sweep(struct store *store, uint64_t now_ms)
 {
     static int (*const TASKS[])(struct store *) = {sweep_step_round, sweep_step_revisits,
-                                                   sweep_step_checkpoints};
+                                                   sweep_step_checkpoints, sweep_step_timers};
     const unsigned count = sizeof TASKS / sizeof TASKS[0];
     struct sweep *sweep = store->sweep;
     if (!may_sweep(store)) {

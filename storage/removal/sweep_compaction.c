@@ -242,7 +242,11 @@ int sweep_step_compaction(struct store *store)
         return SWEEP_IDLE;
     }
     if (is_erasure_due(sweep)) {
-        return job_begin(store, SWEEP_FOR_ERASURE);
+        int result = sweep_timers_delay_erasure(store) ? sweep_timers_step_for_erasure(store)
+                                                       : job_begin(store, SWEEP_FOR_ERASURE);
+        if (result != SWEEP_IDLE) {
+            return result;
+        }
     }
     if (job->is_leaving && sweep->now_ms - job->ended_ms < LEAVING_MS_MAX) {
         return SWEEP_IDLE; // another job would restart the wait, and the reader keeps its space

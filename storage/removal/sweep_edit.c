@@ -25,6 +25,7 @@ struct loaded_chunk {
     struct chunk_place place;
     struct chunk_header header;
     struct bytes bytes; // a view of edit.chunk
+    bool is_of_timers;
 };
 
 // An empty range that may still grow.
@@ -174,6 +175,12 @@ static int load_chunk(struct store *store, const struct chunk_place *place,
     }
     chunk->place = *place;
     chunk->bytes = buffer_bytes(buffer);
+    chunk->is_of_timers = false;
+    if (err == 0 && place->actor >= SERIES_ACTOR_MIN && (chunk->header.flags & CHUNK_HAS_SYSTEM)) {
+        struct bytes body;
+        err = chunk_body(&chunk->header, chunk->bytes, &store->sweep->edit.plain, &body);
+        chunk->is_of_timers = err == 0 && chunk_is_of_timers(&chunk->header, body);
+    }
     return err;
 }
 
@@ -189,7 +196,9 @@ static int load_range(struct store *store, const struct chunk_place *place,
     return err == ERR_CORRUPT || (err == 0 && !chunk_is_empty(&chunk->header)) ? STRAND_NONE : err;
 }
 
-static void count_old(struct sweep_edit *edit, const struct loaded_chunk *chunk)
+// `events_left` is the number of the chunk's events that remain.
+static void count_old(struct sweep_edit *edit, const struct loaded_chunk *chunk,
+                      unsigned events_left)
 {
     struct sweep_ledger *ledger = &edit->ledger;
     ledger->swept.chunks++;
@@ -198,7 +207,10 @@ static void count_old(struct sweep_edit *edit, const struct loaded_chunk *chunk)
     ledger->swept.bytes += chunk->header.plain_length;
     ledger->garbage_bytes += chunk->bytes.length + SWEEP_KEYS_BYTES;
     sweep_ledger_mark(ledger, &chunk->place);
-    if (chunk->header.flags & CHUNK_HAS_SYSTEM) {
+    if (chunk->is_of_timers) {
+        edit->removal_events += removal_chunks_set_timers(
+            edit->log, edit->batch, id_of(&chunk->place), (uint8_t)events_left);
+    } else if (chunk->header.flags & CHUNK_HAS_SYSTEM) {
         edit->removal_events += removal_chunks_set(edit->log, edit->batch, id_of(&chunk->place), 0);
     }
     edit->is_empty = false;
@@ -206,13 +218,16 @@ static void count_old(struct sweep_edit *edit, const struct loaded_chunk *chunk)
 }
 
 // Puts the chunk that edit.thin holds in the place of those that count_old has counted.
-static void put_thin(struct sweep_edit *edit, const struct strand_record *record)
+static void put_thin(struct sweep_edit *edit, const struct strand_record *record, bool is_of_timers)
 {
     struct chunk_header header;
     struct totals *swept = &edit->ledger.swept;
     chunk_header_load(edit->thin.data, &header);
-    strand_put_chunk(edit->batch, &header, buffer_bytes(&edit->thin), record->timestamp_ms_max,
-                     record->ordinal);
+    strand_put_unlisted_chunk(edit->batch, &header, buffer_bytes(&edit->thin),
+                              record->timestamp_ms_max, record->ordinal);
+    if ((header.flags & CHUNK_HAS_SYSTEM) && !is_of_timers) {
+        strand_list_system_chunk(edit->batch, (struct event_id){header.first, header.actor});
+    }
     swept->chunks--;
     swept->events -= chunk_events(&header);
     swept->system_events -= chunk_system_events(&header);
@@ -225,9 +240,9 @@ static void put_thin(struct sweep_edit *edit, const struct strand_record *record
 // deletes the other keys.
 static void retire_chunk(struct sweep_edit *edit, const struct loaded_chunk *chunk)
 {
-    count_old(edit, chunk);
+    count_old(edit, chunk, 0);
     edit->ledger.tombstones++;
-    if (chunk->header.flags & CHUNK_HAS_SYSTEM) {
+    if ((chunk->header.flags & CHUNK_HAS_SYSTEM) && !chunk->is_of_timers) {
         strand_unlist_system_chunk(edit->batch, &chunk->place);
     }
 }
@@ -274,7 +289,7 @@ static int range_put(struct sweep_edit *edit, struct open_range *open)
         if (empty_range_append(&edit->thin, &open->range)) {
             return ERR_MEMORY;
         }
-        put_thin(edit, &open->last);
+        put_thin(edit, &open->last, false);
         const struct empty_range *range = &open->range;
         recent_ranges_add(&edit->written,
                           (struct done_range){range->actor, range->first, range->last});
@@ -428,8 +443,8 @@ static int edit_chunk(struct store *store, struct open_ranges *ranges,
     buffer_clear(&edit->thin);
     err = thin_chunk_append(&edit->thin, &chunk.header, chunk.bytes, gone, stubs, &edit->scratch);
     if (err == 0) {
-        count_old(edit, &chunk);
-        put_thin(edit, &place->record);
+        count_old(edit, &chunk, chunk.header.count - (unsigned)__builtin_popcountll(gone));
+        put_thin(edit, &place->record, chunk.is_of_timers);
     }
     return err;
 }

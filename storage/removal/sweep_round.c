@@ -616,6 +616,9 @@ static int settle_members(struct store *store, size_t *end_out, uint64_t *gaps_f
         struct pending_removal *pending = round->members[at];
         edit->ledger.needs_erasure |= pending->removal.is_erasure;
         result = raise_swept(store, pending);
+        if (result == 0 && pending->removal.is_erasure) {
+            result = sweep_timers_note_erasure(&store->sweep->timers, &round->held);
+        }
         if (result == 0 && is_swept(pending, &round->held)) {
             result = settle_member(store, &settling, at);
         }

@@ -74,13 +74,13 @@ void store_hurry_compaction(struct store *store, uint64_t garbage_bytes)
 
 // A sender keeps a stub of every event that may need one, and cuts empty ranges at its blocks.
 void sweep_note_chunk(struct store *store, struct disk_batch *batch,
-                      const struct chunk_header *header)
+                      const struct chunk_header *header, bool is_of_timers)
 {
     if (header->stubs != 0 || chunk_is_empty(header)) {
         struct due_entry entry = {.chunk = {.counter = header->first, .actor = header->actor}};
         due_list_put(batch, DUE_REVISIT, entry);
     }
-    if (header->flags & CHUNK_HAS_SYSTEM) {
+    if ((header->flags & CHUNK_HAS_SYSTEM) && !is_of_timers) {
         atomic_fetch_add(&store->sweep->system_chunks, 1);
     }
 }
@@ -97,6 +97,7 @@ void sweep_note_write(struct store *store, const struct append *appends)
 
 void sweep_note_publish(struct store *store, bool has_thin_chunk, bool is_urgent)
 {
+    sweep_timers_note_publish(store->sweep);
     if (has_thin_chunk) {
         atomic_store(&store->sweep->has_new_revisits, true);
     }

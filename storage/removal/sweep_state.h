@@ -8,6 +8,7 @@
 #include "storage/removal/due_list.h"
 #include "storage/removal/gone_records.h"
 #include "storage/removal/sweep.h"
+#include "storage/removal/timer_lists.h"
 #include "storage/store_state.h"
 
 enum {
@@ -205,6 +206,29 @@ struct sweep_checkpoints {
     uint64_t removals_dropped;  // as superseded, since the start
 };
 
+// The passes over the lists of timer_lists.h.
+struct sweep_timers {
+    atomic_bool has_any;
+    atomic_bool is_at_rest;    // a pass would find nothing
+    struct timer_times batch;  // the commit's: the lowest new entries of its batch
+    struct timer_times added;  // under sweep.lock: those of the batches since the last pass began
+    struct timer_times floors; // no other entry is lower, except in the list that is being walked
+    uint64_t next_pass_ms;
+
+    bool is_passing;
+    enum timer_list list;
+    struct due_entry taken;    // the last entry
+    struct timer_times bounds; // the pass takes the entries up to these
+    struct timer_place position;
+    uint64_t ordinal; // of the rows that gave the bounds
+
+    // An erasure is complete only after a pass that began after it was swept.
+    uint64_t erasures;
+    uint64_t passing_erasures; // that count at the beginning of the running pass
+    uint64_t passed_erasures;
+    struct version_vector erased; // includes their events; a pass needs the rows up to here
+};
+
 // No event of a namespace below this number needs a stub for its number, or ends such a stub.
 struct sweep_version {
     uint64_t hash; // of the name and the series
@@ -218,6 +242,7 @@ struct sweep {
     struct sweep_round round;
     struct sweep_job job;
     struct sweep_checkpoints checkpoints;
+    struct sweep_timers timers;
     bool is_revisiting;
     struct due_entry revisited; // the last entry that the running walk of DUE_REVISIT has taken
     uint64_t revisit_ms;        // no other entry is due earlier
@@ -350,6 +375,20 @@ int sweep_step_round(struct store *store) MUST_CHECK;
 
 void sweep_checkpoints_deinit(struct sweep_checkpoints *pass);
 int sweep_step_checkpoints(struct store *store) MUST_CHECK;
+
+// --- sweep_timers.c ---
+
+int sweep_timers_open(struct store *store) MUST_CHECK; // ERR_*
+void sweep_timers_note_publish(struct sweep *sweep);   // for the commit
+int sweep_step_timers(struct store *store) MUST_CHECK;
+
+// The SET of a fired timer has the data of its event. So after an erasure of events inside `held`,
+// the compaction is delayed until the steps have finished a pass. ERR_MEMORY.
+int sweep_timers_note_erasure(struct sweep_timers *timers,
+                              const struct version_vector *held) MUST_CHECK;
+bool sweep_timers_delay_erasure(struct store *store);
+// 0, SWEEP_AGAIN, SWEEP_IDLE while the index lags, ERR_*.
+int sweep_timers_step_for_erasure(struct store *store) MUST_CHECK;
 
 // --- sweep_ledger.c ---
 

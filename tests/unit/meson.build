@@ -235,6 +235,7 @@ unit_tests += {
       'rows',
       'stamp',
       'sweep',
+      'timers',
       'ttl_list',
     ],
     'sources': files(

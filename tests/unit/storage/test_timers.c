@@ -1,0 +1,589 @@
+// The calendar and the sweep of timers, beside a model. The test plays the leader.
+#include "proto/base/limits.h"
+#include "storage/index/index.h"
+#include "storage/store_state.h"
+#include "storage/timers_query.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/storage/rows_fixture.h"
+
+#define MINUTE_MS ((uint64_t)60 * 1000)
+
+enum { TIMERS_MAX = 6000 };
+
+struct model_timer {
+    struct timer_place place;
+    char target[16];
+    bool is_cancelled;
+    bool is_erased;
+};
+
+static struct world world;
+static struct model_timer timers[TIMERS_MAX];
+static size_t timers_count;
+static struct timer_place position;
+static uint64_t sweep_ms;
+
+static void setup(uint64_t seed)
+{
+    world_init(&world, seed, DISK_KIND_MEMORY);
+    timers_count = 0;
+    position = (struct timer_place){0};
+    sweep_ms = 1;
+}
+
+// --- Writing -------------------------------------------------------------------------------------
+
+static struct event_id next_id(void)
+{
+    return (struct event_id){world.clock + 2 + world.events_count, world.head.actor};
+}
+
+static void commit_records(uint32_t chunk_events)
+{
+    world.head.flags = CHUNK_HAS_SYSTEM;
+    commit_slot(&world, chunk_events);
+    world.head.flags = 0;
+}
+
+static struct model_timer *add_set_with(const char *target, uint64_t due_ms, struct bytes data,
+                                        const struct event_origin *origin)
+{
+    ck_assert_uint_lt(timers_count, TIMERS_MAX);
+    struct model_timer *timer = &timers[timers_count++];
+    *timer = (struct model_timer){.place = {due_ms, next_id()}};
+    snprintf(timer->target, sizeof timer->target, "%s", target);
+    const struct event event = {.name = bytes_of_text(target), .data = data};
+    ck_assert_int_eq(timer_set_append(&world.events, &event, due_ms, false, origin), 0);
+    world.events_count++;
+    return timer;
+}
+
+// Its data is its counter.
+static struct model_timer *add_set(const char *target, uint64_t due_ms)
+{
+    const uint64_t counter = next_id().counter;
+    return add_set_with(target, due_ms, bytes_of(&counter, sizeof counter), NULL);
+}
+
+static void add_note(struct timer_note note)
+{
+    ck_assert_int_eq(timer_note_append(&world.events, &note), 0);
+    world.events_count++;
+}
+
+static void add_cancel(struct model_timer *timer)
+{
+    timer->is_cancelled = true;
+    add_note((struct timer_note){TIMER_CANCEL, timer->place, bytes_of_text(timer->target)});
+}
+
+static void commit_position(struct timer_place place)
+{
+    position = place;
+    add_note((struct timer_note){.kind = TIMER_FIRED, .place = place});
+    commit_records(1);
+}
+
+static void erase_name(const char *name)
+{
+    struct removal removal = {.names = {.text = bytes_of_text(name), .is_exact = true},
+                              .is_erasure = true};
+    ck_assert_int_eq(position_cover(&removal.position, store_port_vector(world.log.port)), 0);
+    fixture_remove(&world.log, &removal);
+    removal_deinit(&removal);
+}
+
+static void erase_timers(const char *target)
+{
+    char name[64];
+    snprintf(name, sizeof name, TIMER_PREFIX "%s", target);
+    erase_name(name);
+    for (size_t i = 0; i < timers_count; i++) {
+        timers[i].is_erased |= strcmp(timers[i].target, target) == 0;
+    }
+}
+
+static void sweep_all(void)
+{
+    sweep_ms += MINUTE_MS;
+    fixture_index(&world.log);
+    for (unsigned steps = 0; store_step_sweep(world.log.store, sweep_ms); steps++) {
+        ck_assert_uint_lt(steps, 100000);
+    }
+}
+
+static void let_all_hold_the_log(void)
+{
+    ck_assert_int_eq(store_set_held_by_all(world.log.store, store_port_vector(world.log.port)), 0);
+}
+
+static void restart(bool loses_index)
+{
+    fixture_abandon(&world.log);
+    struct disk_medium *log = world.log.log_medium;
+    disk_medium_crash(log, draw(&world, disk_medium_unsynced(log) + 1));
+    if (loses_index) {
+        disk_medium_free(world.log.index_medium);
+        world.log.index_medium = disk_medium_new();
+        disk_medium_set_free(world.log.index_medium, UINT64_MAX);
+    } else {
+        struct disk_medium *index = world.log.index_medium;
+        disk_medium_crash(index, draw(&world, disk_medium_unsynced(index) + 1));
+    }
+    world_open(&world);
+    store_port_refresh(world.log.port);
+}
+
+// --- Reading -------------------------------------------------------------------------------------
+
+static int ask(struct timers_query *query, const char *pattern)
+{
+    struct read read;
+    read_init(&read, READ_ROWS);
+    read.filter = pattern ? fixture_filter(pattern) : NULL;
+    read.rows.timers = query;
+    read.rows.ordinal_min = store_port_ordinal(world.log.port);
+    fixture_read(&world.log, &read);
+    int result = read.result;
+    read_deinit(&read);
+    return result;
+}
+
+static void query_deinit(struct timers_query *query)
+{
+    buffer_deinit(&query->from);
+    buffer_deinit(&query->rows);
+}
+
+static bool is_waiting(const struct model_timer *timer)
+{
+    return !timer->is_cancelled && !timer->is_erased &&
+           timer_place_compare(timer->place, position) > 0;
+}
+
+// The first waiting timer above `after` whose target matches, or NULL.
+static const struct model_timer *model_next(struct timer_place after, const struct filter *filter)
+{
+    const struct model_timer *next = NULL;
+    for (const struct model_timer *timer = timers; timer < timers + timers_count; timer++) {
+        if (is_waiting(timer) && timer_place_compare(timer->place, after) > 0 &&
+            (!next || timer_place_compare(timer->place, next->place) < 0) &&
+            (!filter || filter_matches(filter, bytes_of_text(timer->target)))) {
+            next = timer;
+        }
+    }
+    return next;
+}
+
+// Checks that the rows are the model's next timers, and moves *last.
+static void expect_rows(const struct timers_query *query, const struct filter *filter,
+                        struct timer_place *last)
+{
+    uint32_t count = 0;
+    for (struct bytes rest = buffer_bytes(&query->rows); rest.length > 0; count++) {
+        const struct model_timer *timer = model_next(*last, filter);
+        struct timer_row row;
+        ck_assert(timer_row_next(&rest, &row) == 0 && timer &&
+                  timer_place_compare(row.place, timer->place) == 0 &&
+                  bytes_equal(row.event.name, bytes_of_text(timer->target)) &&
+                  bytes_equal(row.event.data, bytes_of(&timer->place.id.counter, 8)));
+        *last = row.place;
+    }
+    ck_assert_uint_le(count, query->rows_max);
+}
+
+static void expect_list(const char *pattern)
+{
+    struct timers_query query = {.kind = TIMERS_PAGE,
+                                 .rows_max = 1 + draw(&world, 100),
+                                 .bytes_max = 1 + draw(&world, 4000)};
+    struct filter *filter = pattern ? fixture_filter(pattern) : NULL;
+    struct timer_place last = {0};
+    do {
+        ck_assert_int_eq(ask(&query, pattern), 0);
+        expect_rows(&query, filter, &last);
+        ck_assert(query.has_more == (query.from.length > 0));
+    } while (query.has_more);
+    ck_assert_ptr_null(model_next(last, filter));
+    ck_assert_int_eq(timer_place_compare(query.position, position), 0);
+    filter_unref(filter);
+    query_deinit(&query);
+}
+
+static struct row_lookup look_up_timer(struct event_id id, const char *target)
+{
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    event_id_encode_key(id, key);
+    struct row_lookup lookup = {
+        .kind = ROW_TIMER, .name = bytes_of_text(target), .producer = bytes_of(key, sizeof key)};
+    ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
+    lookup.producer = (struct bytes){0};
+    return lookup;
+}
+
+// The CANCEL of a timer that the position has passed may be swept.
+static void expect_timer(const struct model_timer *timer)
+{
+    const struct row_lookup lookup = look_up_timer(timer->place.id, timer->target);
+    struct timers_query query = {.kind = TIMERS_ONE, .id = timer->place.id};
+    ck_assert_int_eq(ask(&query, NULL), 0);
+    ck_assert(lookup.is_found == (query.rows.length > 0));
+    ck_assert(is_waiting(timer) == (lookup.is_found && !lookup.is_cancelled));
+    ck_assert(!lookup.is_found || lookup.row.time_ms == timer->place.due_ms);
+    if (timer_place_compare(timer->place, position) > 0) {
+        ck_assert(timer->is_cancelled == lookup.is_cancelled);
+    }
+    ck_assert(!look_up_timer(timer->place.id, "/other").is_found);
+    query_deinit(&query);
+}
+
+static void fire_until(uint64_t until_ms)
+{
+    struct timers_query query = {.kind = TIMERS_DUE,
+                                 .until_ms = until_ms,
+                                 .rows_max = 1 + draw(&world, 100),
+                                 .bytes_max = 1 + draw(&world, 4000)};
+    do {
+        struct timer_place last = position;
+        ck_assert_int_eq(ask(&query, NULL), 0);
+        expect_rows(&query, NULL, &last);
+        ck_assert_uint_le(query.passed.due_ms, until_ms);
+        const struct model_timer *next = model_next(last, NULL);
+        ck_assert(!next || (timer_place_compare(next->place, query.passed) > 0 &&
+                            query.next_due_ms <= next->place.due_ms));
+        if (timer_place_compare(query.passed, position) > 0) {
+            commit_position(query.passed);
+        }
+    } while (query.has_more);
+    ck_assert_uint_gt(query.next_due_ms, until_ms);
+    query_deinit(&query);
+}
+
+static struct store_status status_now(void)
+{
+    struct store_status status;
+    store_status(world.log.store, &status);
+    return status;
+}
+
+static int count_key(void *count, struct bytes key, struct bytes value)
+{
+    (*(uint64_t *)count)++;
+    return 0;
+}
+
+static uint64_t count_keys(const char *prefix)
+{
+    uint64_t count = 0;
+    ck_assert_int_eq(store_visit_meta(world.log.store, bytes_of_text(prefix), count_key, &count),
+                     0);
+    return count;
+}
+
+static bool has_event(struct event_id id)
+{
+    struct chunk_place place;
+    ck_assert_int_eq(strand_place_of(world.log.store, id.actor, id.counter, &place), 0);
+    return !place.record.is_empty && !(place.record.gone >> (id.counter - place.first) & 1);
+}
+
+// --- Tests ---------------------------------------------------------------------------------------
+
+static void commit_random_records(uint64_t now_ms)
+{
+    for (unsigned left = 1 + draw(&world, 30); left > 0; left--) {
+        struct model_timer *old = &timers[draw(&world, timers_count + 1)];
+        if (draw(&world, 2) == 0 && old < timers + timers_count && is_waiting(old)) {
+            add_cancel(old);
+        } else {
+            add_set(SPACE_NAMES[draw(&world, SPACES)], now_ms + draw(&world, 40) * MINUTE_MS);
+        }
+    }
+    commit_records(1 + draw(&world, CHUNK_EVENTS_MAX));
+}
+
+START_TEST(timers_follow_the_model_through_sweeps_crashes_and_rebuilds)
+{
+    static const char *const PATTERNS[] = {NULL, "/a", "/a*", "/a/**", "/none"};
+    uint64_t now_ms = MINUTE_MS;
+    setup((uint64_t)_i + 1);
+    erase_timers("/none"); // starts the sweep
+    for (unsigned round = 0; round < 120; round++) {
+        commit_random_records(now_ms);
+        switch (draw(&world, 10)) {
+        case 0:
+            erase_timers(SPACE_NAMES[draw(&world, SPACES)]);
+            break;
+        case 1:
+            restart(draw(&world, 2));
+            break;
+        case 2:
+            let_all_hold_the_log();
+            break;
+        case 3:
+        case 4:
+            sweep_all();
+            break;
+        default:
+            now_ms += draw(&world, 3) * MINUTE_MS;
+            fire_until(now_ms);
+        }
+        expect_list(PATTERNS[draw(&world, 5)]);
+        expect_timer(&timers[draw(&world, timers_count)]);
+    }
+    sweep_all();
+    for (size_t i = 0; i < timers_count; i++) {
+        ck_assert(has_event(timers[i].place.id) == is_waiting(&timers[i]));
+    }
+    add_set("/a", now_ms + 60 * MINUTE_MS);
+    commit_records(1);
+    fire_until(now_ms + 60 * MINUTE_MS);
+    let_all_hold_the_log();
+    sweep_all();
+    ck_assert_uint_eq(count_keys("due/v") + count_keys("due/w"), 0);
+    ck_assert_uint_eq(count_keys("due/x"), 1); // the newest FIRED
+    restart(true);
+    expect_list(NULL);
+    ck_assert_uint_eq(status_now().user_events, 0);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(a_start_and_the_index_do_not_grow_with_the_targets)
+{
+    setup(1);
+    ck_assert(!store_has_timers(world.log.store));
+    for (unsigned i = 0; i < TIMERS_MAX; i++) {
+        char target[16];
+        snprintf(target, sizeof target, "/t/%u", i);
+        add_set(target, 1 + i % 2);
+    }
+    commit_records(8);
+    ck_assert_uint_eq(count_keys(META_SYSTEM), 0);
+    erase_timers("/t/77");
+    commit_position((struct timer_place){1, next_id()});
+    sweep_all();
+    ck_assert(!has_event(timers[0].place.id) && has_event(timers[1].place.id));
+    ck_assert(!has_event(timers[77].place.id));
+    ck_assert_uint_eq(count_keys(META_SYSTEM), 1); // the removal
+    ck_assert_int_eq(index_flush(world.log.store->index, false), 0);
+    ck_assert_uint_le(index_namespaces_count(world.log.store->index), 4096 + 2);
+    const struct store_status before = status_now();
+    fixture_close(&world.log);
+    world_open(&world);
+    ck_assert(store_has_timers(world.log.store));
+    ck_assert_uint_eq(status_now().events, before.events);
+    ck_assert_uint_eq(status_now().user_events, 0);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(waiting_timers_give_the_sweep_no_work)
+{
+    setup(1);
+    erase_timers("/none");
+    add_set("/a", 5);
+    add_set("/a", 9);
+    commit_records(1);
+    fire_until(5);
+    let_all_hold_the_log();
+    sweep_all();
+    sweep_all();
+    ck_assert(!store_step_sweep(world.log.store, sweep_ms + MINUTE_MS));
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(notes_stay_until_all_members_hold_a_later_position)
+{
+    setup(1);
+    erase_timers("/none");
+    struct model_timer *cancelled = add_set("/a", 1);
+    const struct event_id cancel = next_id();
+    add_cancel(cancelled);
+    add_set("/a", 20 * MINUTE_MS);
+    commit_records(1);
+    const struct event_id fired = next_id();
+    fire_until(1);
+    let_all_hold_the_log();
+    fire_until(20 * MINUTE_MS);
+    sweep_all();
+    ck_assert(!has_event(timers[0].place.id) && !has_event(timers[1].place.id));
+    ck_assert(has_event(cancel) && has_event(fired));
+    let_all_hold_the_log();
+    sweep_all();
+    ck_assert(!has_event(cancel) && !has_event(fired));
+    restart(true);
+    expect_list(NULL);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(records_after_a_seal_count_neither_for_readers_nor_for_the_sweep)
+{
+    setup(1);
+    erase_timers("/none");
+    add_set("/a", 1);
+    add_set("/a", 2);
+    commit_records(2);
+    const uint64_t seal = world.clock;
+    add_cancel(&timers[1]);
+    const struct event_id hidden = add_set("/a", 3)->place.id;
+    commit_position(timers[0].place);
+    ck_assert_int_eq(store_hide_tail(world.log.store, SERIES_ACTOR_MIN, seal), 0);
+    timers[1].is_cancelled = false;
+    timers_count = 2;
+    position = (struct timer_place){0};
+    sweep_all();
+    expect_list(NULL);
+    ck_assert(!look_up_timer(hidden, "/a").is_found);
+    world.head = (struct chunk_header){.actor = SERIES_ACTOR_MIN + 1};
+    add_cancel(&timers[1]);
+    commit_records(1);
+    expect_timer(&timers[1]);
+    expect_list("/a");
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(a_damaged_timer_fails_the_read_until_it_is_repaired)
+{
+    uint8_t bytes[EVENT_ID_KEY_LENGTH] = {0};
+    const struct bytes key = bytes_of(bytes, sizeof bytes);
+    struct buffer copy = {0};
+    setup(1);
+    for (uint64_t due_ms = 1; due_ms <= 3; due_ms++) {
+        add_set("/a", due_ms);
+        commit_records(1);
+    }
+    expect_list(NULL);
+    event_id_encode_key(timers[1].place.id, bytes);
+    ck_assert_int_eq(disk_get(world.log.log, LOG_CHUNKS, key, &copy), 0);
+    ck_assert_int_eq(
+        disk_medium_flip(world.log.log_medium, LOG_CHUNKS, key, 8 * CHUNK_HEADER_LENGTH), 0);
+    struct timers_query query = {.until_ms = 3, .rows_max = 10, .bytes_max = MIB};
+    ck_assert_int_eq(ask(&query, NULL), ERR_CORRUPT);
+    ck_assert_uint_eq(world.rebuilds, 0);
+    struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
+    ck_assert_int_eq(fixture_submit(&world.log, &repair), 0);
+    expect_list(NULL);
+    query_deinit(&query);
+    buffer_deinit(&copy);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(a_list_cuts_large_data_and_refuses_a_foreign_start)
+{
+    static const uint8_t DATA[TIMER_LIST_DATA_BYTES_MAX + 1];
+    setup(1);
+    add_set_with("/a", 1, bytes_of(DATA, sizeof DATA), NULL);
+    commit_records(1);
+    struct timers_query query = {.until_ms = 1, .rows_max = 1, .id = timers[0].place.id};
+    for (query.kind = TIMERS_DUE; query.kind <= TIMERS_ONE; query.kind++) {
+        struct timer_row row;
+        ck_assert_int_eq(ask(&query, NULL), 0);
+        struct bytes rest = buffer_bytes(&query.rows);
+        ck_assert_int_eq(timer_row_next(&rest, &row), 0);
+        ck_assert(row.is_cut == (query.kind == TIMERS_PAGE));
+        ck_assert_uint_eq(row.event.data.length, sizeof DATA - row.is_cut);
+    }
+    query.kind = TIMERS_PAGE;
+    ck_assert_int_eq(buffer_append(&query.from, bytes_of_text("x")), 0);
+    ck_assert_int_eq(ask(&query, NULL), ERR_INVALID);
+    ck_assert_uint_eq(world.rebuilds, 0);
+    query_deinit(&query);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(a_key_counts_in_the_target_and_outlasts_a_cancel_as_a_stub)
+{
+    uint8_t hash[KEY_HASH_LENGTH] = {7};
+    const struct event_origin origin = {PRODUCER_KEY, bytes_of(hash, sizeof hash), .count = 1};
+    struct row_lookup lookup = {.kind = ROW_PRODUCER,
+                                .name = bytes_of_text("/a"),
+                                .producer_kind = PRODUCER_KEY,
+                                .producer = origin.producer};
+    setup(1);
+    erase_timers("/none");
+    add_cancel(add_set_with("/a", 1, bytes_of_text("data"), &origin));
+    commit_records(1);
+    store_set_keeper_time(world.log.store, 1);
+    sweep_all();
+    ck_assert(!has_event(timers[0].place.id));
+    restart(true);
+    ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
+    ck_assert(lookup.is_found && event_id_compare(lookup.row.id, timers[0].place.id) == 0);
+    store_set_keeper_time(world.log.store, 100 * MINUTE_MS);
+    sweep_all();
+    ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
+    ck_assert(!lookup.is_found);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(a_backup_delays_the_sweep_but_not_an_erasure)
+{
+    struct reason reason;
+    setup(1);
+    erase_timers("/none");
+    sweep_all();
+    add_set("/a", 1);
+    commit_records(1);
+    store_hold_stubs(world.log.store);
+    commit_position(timers[0].place);
+    sweep_all();
+    ck_assert(has_event(timers[0].place.id));
+    add_set("/a", 2);
+    commit_position(timers[1].place);
+    erase_name("/a"); // stands for the fired events
+    uint64_t ticket =
+        store_request_erasure(world.log.store, store_port_gone_serial(world.log.port));
+    while (store_step_sweep(world.log.store, sweep_ms)) {
+    }
+    ck_assert_int_eq(store_erasure_result(world.log.store, ticket, &reason), STORE_ERASING);
+    sweep_all();
+    ck_assert_int_eq(store_erasure_result(world.log.store, ticket, &reason), 0);
+    ck_assert(!has_event(timers[0].place.id) && !has_event(timers[1].place.id));
+    store_release_stubs(world.log.store);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(only_the_removal_of_their_exact_name_takes_timers)
+{
+    const struct bytes target = bytes_of_text("/a");
+    struct reason reason;
+    setup(1);
+    add_set("/a", 1);
+    commit_records(1);
+    fixture_remove_held(&world.log, "**");
+    fixture_remove_held(&world.log, "/a");
+    sweep_all();
+    expect_list(NULL);
+    ck_assert_uint_eq(store_timer_removals_serial(world.log.store, target), 0);
+    erase_timers("/a");
+    ck_assert_uint_eq(store_timer_removals_serial(world.log.store, target), 3);
+    expect_list(NULL);
+    const struct filter_entry name = {.text = bytes_of_text(TIMER_PREFIX "/a"), .is_exact = true};
+    ck_assert_int_eq(removal_names_check(&name, &reason), ERR_INVALID);
+    world_deinit(&world);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("storage/timers");
+    suite_add_loop(suite, timers_follow_the_model_through_sweeps_crashes_and_rebuilds, 0, 6);
+    suite_add(suite, a_start_and_the_index_do_not_grow_with_the_targets);
+    suite_add(suite, waiting_timers_give_the_sweep_no_work);
+    suite_add(suite, notes_stay_until_all_members_hold_a_later_position);
+    suite_add(suite, records_after_a_seal_count_neither_for_readers_nor_for_the_sweep);
+    suite_add(suite, a_damaged_timer_fails_the_read_until_it_is_repaired);
+    suite_add(suite, a_list_cuts_large_data_and_refuses_a_foreign_start);
+    suite_add(suite, a_key_counts_in_the_target_and_outlasts_a_cancel_as_a_stub);
+    suite_add(suite, a_backup_delays_the_sweep_but_not_an_erasure);
+    suite_add(suite, only_the_removal_of_their_exact_name_takes_timers);
+    return check_main(suite);
+}
