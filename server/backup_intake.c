@@ -9,6 +9,7 @@
 #include "proto/model/numbered.h"
 #include "proto/model/removal.h"
 #include "proto/model/series_event.h"
+#include "proto/model/subscription_event.h"
 #include "proto/model/trimmed.h"
 #include "storage/store.h"
 
@@ -159,14 +160,42 @@ static bool has_stored_gaps(const struct event *event)
     return has_gaps;
 }
 
-// An older `weir backup` writes its own highest format for every newer cluster. A leader's TERM
-// proves format 2, and a trim with stored gaps proves format 3.
+static bool needs_queues(const struct event *event)
+{
+    struct subscription_event change;
+    if (!namespace_is_subscription(event->name) ||
+        subscription_event_decode(event->data, &change) != 0) {
+        return false;
+    }
+    bool has_any_of = false;
+    for (uint32_t i = 0; i < change.definition.attributes_count; i++) {
+        has_any_of |= change.definition.attributes[i].is_any;
+    }
+    return has_any_of || tuning_has_more(&change.tuning);
+}
+
+static uint32_t format_proved_by(const struct chunk_header *header, const struct event *event)
+{
+    if (namespace_is_timer(event->name) || namespace_is_calendar(event->name) ||
+        needs_queues(event)) {
+        return FORMAT_TIMERS;
+    }
+    if (header->actor < SERIES_ACTOR_MIN) {
+        return FORMAT_FIRST;
+    }
+    if (has_stored_gaps(event)) {
+        return FORMAT_COMPACT;
+    }
+    return bytes_equal(event->name, bytes_of_text(TERMS_NAMESPACE)) ? FORMAT_NUMBERED
+                                                                    : FORMAT_FIRST;
+}
+
+// An older `weir backup` writes its own highest format for every newer cluster.
 static int notice_format(struct backup_intake *intake, const struct chunk_header *header,
                          struct bytes chunk, struct reason *reason)
 {
     uint32_t *format = &intake->list.format;
-    if (header->actor < SERIES_ACTOR_MIN || !(header->flags & CHUNK_HAS_SYSTEM) ||
-        *format >= FORMAT_COMPACT) {
+    if (!(header->flags & CHUNK_HAS_SYSTEM) || *format >= FORMAT_NEWEST) {
         return 0;
     }
     struct bytes events;
@@ -177,12 +206,8 @@ static int notice_format(struct backup_intake *intake, const struct chunk_header
     while (events.length > 0) {
         struct event event;
         event_next_trusted(&events, &event);
-        if (has_stored_gaps(&event)) {
-            *format = FORMAT_COMPACT;
-        } else if (*format < FORMAT_NUMBERED &&
-                   bytes_equal(event.name, bytes_of_text(TERMS_NAMESPACE))) {
-            *format = FORMAT_NUMBERED;
-        }
+        uint32_t proved = format_proved_by(header, &event);
+        *format = proved > *format ? proved : *format;
     }
     return 0;
 }
