@@ -216,6 +216,7 @@ node_sources = files(
   'retention/policies.c',
   'retention/policy_requests.c',
   'retention/remove.c',
+  'retention/remove_timers.c',
   'retention/repeated_seals.c',
   'retention/erase.c',
   'retention/retention.c',

@@ -124,8 +124,9 @@ static void check_events(struct erasing *erasing)
     }
 }
 
-// ERR_NOT_FOUND if the event is not a removal that erases. ERR_MEMORY.
-static int note_taken_events(struct erasing *erasing, struct bytes slices)
+// ERR_NOT_FOUND if the event is not a removal that erases, or not one of timers where that is
+// wanted. ERR_MEMORY.
+static int note_taken_events(struct erasing *erasing, struct bytes slices, bool wants_timers)
 {
     struct slice slice;
     struct event event;
@@ -140,11 +141,14 @@ static int note_taken_events(struct erasing *erasing, struct bytes slices)
     if (err) {
         return err == ERR_MEMORY ? err : ERR_NOT_FOUND;
     }
-    err = removal.is_erasure ? removal_raise_bound(&removal, &erasing->taken) : ERR_NOT_FOUND;
+    bool is_wanted =
+        removal.is_erasure && (!wants_timers || namespace_is_timer(removal.names.text));
+    err = is_wanted ? removal_raise_bound(&removal, &erasing->taken) : ERR_NOT_FOUND;
     removal_deinit(&removal);
     return err;
 }
 
+// The removal of a namespace's timers follows that of its events (remove_timers.h).
 static void removal_found(struct retention_read *reading)
 {
     struct erasing *erasing = container_of(reading, struct erasing, reading);
@@ -158,12 +162,19 @@ static void removal_found(struct retention_read *reading)
                      read->reason.text);
         return;
     }
-    int err = read->result ? ERR_NOT_FOUND : note_taken_events(erasing, block_bytes(read->block));
-    if (err == ERR_NOT_FOUND) {
+    bool is_first = read->event.id.counter == erasing->call->request.erase.removal.counter;
+    int err = read->result ? ERR_NOT_FOUND
+                           : note_taken_events(erasing, block_bytes(read->block), !is_first);
+    if (err == 0 && is_first) {
+        block_unref(read->block);
+        read->block = NULL;
+        read->event.id.counter++;
+        retention_read_step(erasing->retention, reading);
+    } else if (err == ERR_NOT_FOUND && is_first) {
         fail_request(erasing, WIRE_NOT_FOUND,
                      "no removal has this id: use the id that `weir rm` has printed. If the same "
                      "namespace was removed again since, use the id of that removal");
-    } else if (err) {
+    } else if (err == ERR_MEMORY) {
         fail_request(erasing, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {
         read_park(read); // its iterators would keep the erased bytes in the files

@@ -9,6 +9,7 @@
 #include "proto/model/slice.h"
 #include "proto/model/subscription_event.h"
 #include "server/retention/counted_events.h"
+#include "server/retention/remove_timers.h"
 #include "server/retention/retention_state.h"
 #include "storage/row_lookup.h"
 
@@ -41,10 +42,12 @@ struct removing {
     struct buffer name;
     struct removal removal;
     struct removal behind_seals;
+    struct timers_removal timers;
     uint32_t seals_count;          // that the append repeats before the removal
     struct version_vector judged;  // by their timestamps: the next range begins after these events
     struct version_vector awaited; // by a removal by time: the events that linked members held
     bool is_partial;               // some of those have not arrived in time
+    bool is_counted;               // the count has met all events
     struct counted_events counted;
     struct row_lookup name_lookup;
     struct spreading_event spread; // the removal, or a later one that may have replaced it
@@ -65,6 +68,7 @@ static void removing_free(struct removing *removing)
     buffer_deinit(&removing->name);
     removal_deinit(&removing->removal);
     removal_deinit(&removing->behind_seals);
+    timers_removal_deinit(&removing->timers);
     version_vector_deinit(&removing->judged);
     version_vector_deinit(&removing->awaited);
     version_vector_deinit(&removing->reached);
@@ -87,6 +91,11 @@ static void answer_request(struct removing *removing)
 {
     struct call *call = removing->call;
     call->reply.removed.unreached = buffer_bytes(&call->rows);
+    call->reply.removed.timers = removing->timers.count;
+    if (removing->timers.count > 0 && call->rows.length > 0) {
+        call->reply.removed.text = bytes_of_text(
+            "a member that was not reached may still fire these timers, if it is the leader");
+    }
     call_answer(removing->retention->service->node, call);
     removing_free(removing);
 }
@@ -160,7 +169,9 @@ static void check_spreading(struct removing *removing)
     if (replica_vote_copies_log(retention->replica)) {
         return;
     }
-    if (replica_vote_has_events(retention->replica, &removing->removal.position)) {
+    if (replica_vote_has_events(retention->replica, &removing->removal.position) ||
+        (timers_removal_is_wanted(&removing->timers) &&
+         replica_vote_has_events(retention->replica, &removing->timers.removal.position))) {
         if (!timer_is_set(&removing->timer)) {
             fail_late(removing, "their bytes may still be in this node's files",
                       "it lags behind the leader. Run the command again when it has caught up");
@@ -228,13 +239,12 @@ static void removal_written(struct event_writer *writer, int err)
 static int add_events(struct removing *removing)
 {
     struct event_writer *writer = &removing->writer;
-    if (position_spans_count(&removing->behind_seals.position) == 0) {
-        return event_writer_add_removal(writer, &removing->removal);
-    }
-    int err = repeated_seals_add(removing->retention, writer);
+    bool has_seals = position_spans_count(&removing->behind_seals.position) > 0;
+    int err = has_seals ? repeated_seals_add(removing->retention, writer) : 0;
     removing->seals_count = writer->count;
     err = err ? err : event_writer_add_removal(writer, &removing->removal);
-    return err ? err : event_writer_add_removal(writer, &removing->behind_seals);
+    err = err ? err : timers_removal_write(&removing->timers, writer);
+    return err || !has_seals ? err : event_writer_add_removal(writer, &removing->behind_seals);
 }
 
 static void write_removal(struct removing *removing)
@@ -344,6 +354,11 @@ static void event_found(struct retention_read *reading)
         counted_events_describe_one(&removing->counted, id, &removing->removal) ||
         add_earlier_ids(removing, &event)) {
         refuse_without_memory(removing);
+    } else if (namespace_is_timer(event.name)) {
+        refuse_request(removing, WIRE_INVALID_ARGUMENT,
+                       "nothing was removed: that is the id of a timer. Cancel it (weir timers "
+                       "cancel ID), or remove its whole namespace. The event that a timer fires "
+                       "has an id of its own");
     } else if (removal_names_check(&removing->removal.names, &why_not)) {
         refuse_request(removing, WIRE_INVALID_ARGUMENT, why_not.text);
     } else {
@@ -376,7 +391,7 @@ static bool may_be_pattern(const struct removing *removing)
     const struct removal_count *count = &removing->call->reply.removed.count;
     struct bytes name = buffer_bytes(&removing->name);
     return memchr(name.data, '*', name.length) && count->events == 0 && !removing->is_partial &&
-           removing->counted.repeated.count == 0;
+           removing->counted.repeated.count == 0 && removing->timers.count == 0;
 }
 
 // The count has not seen the events after a bound.
@@ -392,6 +407,40 @@ static void look_up_name(struct removing *removing)
     read->rows.ordinal_min = store_port_ordinal(removing->retention->service->port);
     removing->reading.done = name_looked_up;
     retention_read_step(removing->retention, &removing->reading);
+}
+
+static void end_count(struct removing *removing)
+{
+    if (removing->is_counted && may_be_pattern(removing)) {
+        look_up_name(removing);
+    } else {
+        write_removal(removing);
+    }
+}
+
+static void timers_step_done(struct retention_read *reading)
+{
+    struct removing *removing = container_of(reading, struct removing, reading);
+    bool has_more = timers_removal_count(&removing->timers, &reading->read);
+    if (has_more && removing->timers.count < COUNTED_EVENTS_MAX && !removing->retention->is_over) {
+        retention_read_step(removing->retention, reading);
+        return;
+    }
+    removing->call->reply.removed.count.is_at_least |= has_more || reading->read.result != 0;
+    end_count(removing);
+}
+
+static void count_timers(struct removing *removing)
+{
+    removing->reading.done = timers_step_done;
+    if (!timers_removal_is_wanted(&removing->timers) || removing->retention->is_over) {
+        end_count(removing);
+    } else if (timers_removal_begin_count(&removing->timers, removing->retention,
+                                          &removing->reading.read)) {
+        refuse_without_memory(removing);
+    } else {
+        retention_read_step(removing->retention, &removing->reading);
+    }
 }
 
 // A damaged chunk ends the count, but must not prevent the removal.
@@ -416,10 +465,9 @@ static void count_step_done(struct retention_read *reading)
     if (counted_events_describe(&removing->counted, is_done ? &read->upper : &read->lower,
                                 &removing->removal)) {
         refuse_without_memory(removing);
-    } else if (is_done && may_be_pattern(removing)) {
-        look_up_name(removing);
     } else {
-        write_removal(removing);
+        removing->is_counted = is_done;
+        count_timers(removing);
     }
 }
 
@@ -498,20 +546,6 @@ static void time_step_done(struct retention_read *reading)
     }
 }
 
-// Lowers the entries of retired actors to their seals.
-static int cut_at_seals(const struct retention *retention, struct version_vector *vector)
-{
-    int err = 0;
-    for (uint32_t i = 0; err == 0 && i < replica_members_count(retention->replica); i++) {
-        struct replica_member member;
-        replica_member_at(retention->replica, i, &member);
-        if (member.state == MEMBER_GONE && version_vector_get(vector, member.actor) > member.seal) {
-            err = version_vector_set(vector, member.actor, member.seal);
-        }
-    }
-    return err;
-}
-
 // The read has found where each strand first reaches the time. Older timestamps follow if a clock
 // was ahead, so the later events of the name are judged one chunk at a time. Only the holder of
 // events behind a seal knows their timestamps, so that removal carries the time itself.
@@ -525,7 +559,7 @@ static void time_found(struct retention_read *reading)
     }
     removing->behind_seals.due_ms = removing->call->request.remove.before_time_ms;
     if (version_vector_copy(&removing->judged, &read->vector) ||
-        cut_at_seals(retention, &removing->judged) ||
+        retention_cut_at_seals(retention, &removing->judged) ||
         position_cover(&removing->removal.position, &removing->judged) ||
         add_behind_seals(removing, 0, 1, COUNTER_MAX)) {
         refuse_without_memory(removing);
@@ -539,24 +573,11 @@ static void time_found(struct retention_read *reading)
     if (filter_new(&removing->removal.names, 1, &read->filter, &read->reason) ||
         version_vector_copy(&read->lower, &removing->judged) ||
         version_vector_copy(&read->upper, store_port_vector(retention->service->port)) ||
-        cut_at_seals(retention, &read->upper)) {
+        retention_cut_at_seals(retention, &read->upper)) {
         refuse_without_memory(removing);
     } else {
         retention_read_step(retention, reading);
     }
-}
-
-// Sets `vector` to the events that this node or a linked member holds, up to the seals.
-static int find_held(const struct retention *retention, struct version_vector *vector)
-{
-    uint32_t count = replica_members_count(retention->replica);
-    struct replica_member member;
-    int err = version_vector_copy(vector, store_port_vector(retention->service->port));
-    for (uint32_t i = 0; err == 0 && i < count; i++) {
-        replica_member_at(retention->replica, i, &member);
-        err = member.holds ? version_vector_merge(vector, member.holds) : 0;
-    }
-    return err ? err : cut_at_seals(retention, vector);
 }
 
 // Without the members' newest events, the position could not be narrowed, and consumers would be
@@ -585,7 +606,7 @@ static int set_position(struct removing *removing, struct event_id before)
 {
     struct version_vector held = {0};
     uint64_t below = event_id_is_none(before) ? COUNTER_MAX : before.counter - 1;
-    int err = find_held(removing->retention, &held);
+    int err = retention_find_held(removing->retention, &held);
     for (uint32_t i = 0; err == 0 && i < held.count; i++) {
         const struct version_entry *entry = &held.entries[i];
         uint64_t last = below + (entry->actor < before.actor);
@@ -593,7 +614,11 @@ static int set_position(struct removing *removing, struct event_id before)
                                  entry->counter < last ? entry->counter : last);
     }
     version_vector_deinit(&held);
-    return err ? err : add_behind_seals(removing, 0, 1, below);
+    err = err ? err : add_behind_seals(removing, 0, 1, below);
+    return err || !event_id_is_none(before)
+               ? err
+               : timers_removal_prepare(&removing->timers, removing->retention, &removing->removal,
+                                        &removing->behind_seals);
 }
 
 static void look_up(struct removing *removing, void (*done)(struct retention_read *read))
@@ -669,7 +694,7 @@ static void find_time_when_caught_up(struct removing *removing)
 static void await_timestamps(struct removing *removing)
 {
     struct service *service = removing->retention->service;
-    if (find_held(removing->retention, &removing->awaited) ||
+    if (retention_find_held(removing->retention, &removing->awaited) ||
         timer_set(&service->timers, &removing->timer,
                   service_timeout_at(service, TIME_CATCH_UP_MS))) {
         refuse_without_memory(removing);
@@ -679,23 +704,11 @@ static void await_timestamps(struct removing *removing)
     find_time_when_caught_up(removing);
 }
 
-static bool is_behind_seal(const struct replica *replica, struct event_id id)
-{
-    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
-        struct replica_member member;
-        replica_member_at(replica, i, &member);
-        if (member.actor == id.actor) {
-            return member.sealed_at > 0 && member.seal < id.counter;
-        }
-    }
-    return false;
-}
-
 static void find_events(struct removing *removing)
 {
     const struct request_remove *request = &removing->call->request.remove;
     struct read *read = &removing->reading.read;
-    if (is_behind_seal(removing->retention->replica, request->event)) {
+    if (retention_is_behind_seal(removing->retention, request->event)) {
         refuse_request(
             removing, WIRE_INVALID_ARGUMENT,
             "nothing was removed: that id lies after the retirement of its actor, so the "
@@ -716,28 +729,6 @@ static void find_events(struct removing *removing)
 }
 
 // --- Requests ------------------------------------------------------------------------------------
-
-static bool is_id_or_none(struct event_id id)
-{
-    return (id.counter == 0) == (id.actor == 0) && id.counter <= COUNTER_MAX;
-}
-
-static enum wire_error check_request(const struct request_remove *request, struct reason *why_not)
-{
-    const struct filter_entry names = {.text = request->name, .is_exact = true};
-    unsigned bounds = !event_id_is_none(request->before_id) + (request->before_time_ms != 0);
-    bool is_by_id = !event_id_is_none(request->event);
-    if (!is_id_or_none(request->event) || !is_id_or_none(request->before_id)) {
-        reason_set(why_not, 0, "an id needs a counter and an actor, both above 0");
-        return WIRE_INVALID_ID;
-    }
-    if (is_by_id ? request->name.length > 0 || bounds > 0 : bounds > 1) {
-        reason_set(why_not, 0,
-                   "name either an event, or a namespace with at most one bound: an id or a time");
-        return WIRE_INVALID_ARGUMENT;
-    }
-    return !is_by_id && removal_names_check(&names, why_not) ? WIRE_INVALID_NAMESPACE : 0;
-}
 
 void removes_turn(struct retention *retention)
 {
@@ -764,7 +755,7 @@ void removes_turn(struct retention *retention)
 void removes_take_request(struct retention *retention, struct call *call)
 {
     struct reason why_not;
-    enum wire_error error = check_request(&call->request.remove, &why_not);
+    enum wire_error error = retention_check_remove_request(&call->request.remove, &why_not);
     if (!error) {
         error = retention_check_removal(retention, &why_not);
     }

@@ -1,5 +1,5 @@
 // Functions that the retention code shares. They check whether the node may remove events, find the
-// members that hold an event, and run the steps of a read.
+// members that hold an event and the seals, and run the steps of a read.
 
 #include "replication/fitness.h"
 #include "server/retention/retention_state.h"
@@ -113,4 +113,65 @@ uint16_t retention_next_unreached(const struct retention *retention, struct spre
         }
     }
     return 0;
+}
+
+int retention_cut_at_seals(const struct retention *retention, struct version_vector *vector)
+{
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        if (member.state == MEMBER_GONE && version_vector_get(vector, member.actor) > member.seal) {
+            err = version_vector_set(vector, member.actor, member.seal);
+        }
+    }
+    return err;
+}
+
+int retention_find_held(const struct retention *retention, struct version_vector *vector)
+{
+    uint32_t count = replica_members_count(retention->replica);
+    struct replica_member member;
+    int err = version_vector_copy(vector, store_port_vector(retention->service->port));
+    for (uint32_t i = 0; err == 0 && i < count; i++) {
+        replica_member_at(retention->replica, i, &member);
+        err = member.holds ? version_vector_merge(vector, member.holds) : 0;
+    }
+    return err ? err : retention_cut_at_seals(retention, vector);
+}
+
+bool retention_is_behind_seal(const struct retention *retention, struct event_id id)
+{
+    const struct replica *replica = retention->replica;
+    for (uint32_t i = 0; i < replica_members_count(replica); i++) {
+        struct replica_member member;
+        replica_member_at(replica, i, &member);
+        if (member.actor == id.actor) {
+            return member.sealed_at > 0 && member.seal < id.counter;
+        }
+    }
+    return false;
+}
+
+static bool is_id_or_none(struct event_id id)
+{
+    return (id.counter == 0) == (id.actor == 0) && id.counter <= COUNTER_MAX;
+}
+
+enum wire_error retention_check_remove_request(const struct request_remove *request,
+                                               struct reason *why_not)
+{
+    const struct filter_entry names = {.text = request->name, .is_exact = true};
+    unsigned bounds = !event_id_is_none(request->before_id) + (request->before_time_ms != 0);
+    bool is_by_id = !event_id_is_none(request->event);
+    if (!is_id_or_none(request->event) || !is_id_or_none(request->before_id)) {
+        reason_set(why_not, 0, "an id needs a counter and an actor, both above 0");
+        return WIRE_INVALID_ID;
+    }
+    if (is_by_id ? request->name.length > 0 || bounds > 0 : bounds > 1) {
+        reason_set(why_not, 0,
+                   "name either an event, or a namespace with at most one bound: an id or a time");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    return !is_by_id && removal_names_check(&names, why_not) ? WIRE_INVALID_NAMESPACE : 0;
 }

@@ -213,6 +213,20 @@ enum wire_error retention_check_removal(const struct retention *retention, struc
 enum wire_error retention_check_bound(const struct retention *retention, struct event_id bound,
                                       struct reason *why_not);
 
+// Checks the arguments of a REMOVE.
+enum wire_error retention_check_remove_request(const struct request_remove *request,
+                                               struct reason *why_not);
+
+// Lowers the entries of retired actors to their seals. ERR_MEMORY.
+int retention_cut_at_seals(const struct retention *retention,
+                           struct version_vector *vector) MUST_CHECK;
+
+// Sets `vector` to the events that this node or a linked member holds, up to the seals. ERR_MEMORY.
+int retention_find_held(const struct retention *retention,
+                        struct version_vector *vector) MUST_CHECK;
+
+bool retention_is_behind_seal(const struct retention *retention, struct event_id id);
+
 // Answers the call with an error, and gives it back to its loop.
 void retention_refuse(struct retention *retention, struct call *call, enum wire_error error,
                       const char *text);

@@ -1,0 +1,97 @@
+// The removal does not depend on the count: a timer that has fired or was cancelled keeps its data
+// until the sweep comes, and a node that lags does not know all timers.
+
+#include "server/retention/remove_timers.h"
+
+#include "proto/model/format.h"
+#include "server/retention/retention_state.h"
+
+enum { STEP_TIMERS = 4096, STEP_BYTES = 256 * KIB };
+
+void timers_removal_deinit(struct timers_removal *timers)
+{
+    buffer_deinit(&timers->name);
+    removal_deinit(&timers->removal);
+    removal_deinit(&timers->behind_seals);
+    buffer_deinit(&timers->query.from);
+    buffer_deinit(&timers->query.rows);
+}
+
+static int copy_series(struct position *to, const struct position *from)
+{
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < position_spans_count(from); i++) {
+        const struct done_range span = position_span(from, i);
+        if (span.actor >= SERIES_ACTOR_MIN) {
+            err = position_add(to, span.actor, span.first, span.last);
+        }
+    }
+    return err;
+}
+
+int timers_removal_prepare(struct timers_removal *timers, const struct retention *retention,
+                           const struct removal *events, const struct removal *behind_seals)
+{
+    const struct service *service = retention->service;
+    const struct bytes target = events->names.text;
+    if (namespace_is_system(target) || target.length > TIMER_TARGET_BYTES_MAX) {
+        return 0;
+    }
+    if (copy_series(&timers->removal.position, &events->position) ||
+        copy_series(&timers->behind_seals.position, &behind_seals->position)) {
+        return ERR_MEMORY;
+    }
+    bool may_lack_timers = atomic_load(&service->node->view.format) >= FORMAT_TIMERS &&
+                           !version_vector_includes(store_port_vector(service->port),
+                                                    &timers->removal.position.vector);
+    if (!may_lack_timers && !store_has_timers(service->node->store)) {
+        return 0;
+    }
+    if (buffer_append(&timers->name, bytes_of_text(TIMER_PREFIX)) ||
+        buffer_append(&timers->name, target)) {
+        return ERR_MEMORY;
+    }
+    const struct filter_entry names = {.text = buffer_bytes(&timers->name), .is_exact = true};
+    timers->removal.names = timers->behind_seals.names = names;
+    timers->removal.is_erasure = timers->behind_seals.is_erasure = true;
+    timers->behind_seals.is_behind_seals = true;
+    return 0;
+}
+
+int timers_removal_begin_count(struct timers_removal *timers, const struct retention *retention,
+                               struct read *read)
+{
+    const struct filter_entry target = {.text = timer_target_of(buffer_bytes(&timers->name)),
+                                        .is_exact = true};
+    timers->query = (struct timers_query){
+        .kind = TIMERS_PAGE, .rows_max = STEP_TIMERS, .bytes_max = STEP_BYTES};
+    read_deinit(read);
+    read_init(read, READ_ROWS);
+    read->rows.timers = &timers->query;
+    read->rows.ordinal_min = store_port_ordinal(retention->service->port);
+    return filter_new(&target, 1, &read->filter, &read->reason) ? ERR_MEMORY : 0;
+}
+
+bool timers_removal_count(struct timers_removal *timers, const struct read *read)
+{
+    if (read->result != 0) {
+        return false;
+    }
+    struct timer_row row;
+    for (struct bytes rest = buffer_bytes(&timers->query.rows); timer_row_next(&rest, &row) == 0;) {
+        timers->count += position_is_done(&timers->removal.position, row.place.id);
+    }
+    return timers->query.has_more;
+}
+
+int timers_removal_write(const struct timers_removal *timers, struct event_writer *writer)
+{
+    if (!timers_removal_is_wanted(timers)) {
+        return 0;
+    }
+    int err = event_writer_add_removal(writer, &timers->removal);
+    if (err == 0 && position_spans_count(&timers->behind_seals.position) > 0) {
+        err = event_writer_add_removal(writer, &timers->behind_seals);
+    }
+    return err;
+}

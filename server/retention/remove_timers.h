@@ -1,0 +1,41 @@
+// The part of `weir rm` that erases the timers of a namespace. It is a second removal, of their
+// SETs, and follows the removal of the events in the same append.
+#pragma once
+
+#include "proto/model/removal.h"
+#include "server/retention/event_writer.h"
+#include "server/retention/retention_read.h"
+#include "storage/timers_query.h"
+
+// Zero-initialised, it erases nothing.
+struct timers_removal {
+    struct buffer name;
+    struct removal removal;
+    struct removal behind_seals;
+    struct timers_query query;
+    uint64_t count; // of the waiting timers
+};
+
+void timers_removal_deinit(struct timers_removal *timers);
+
+static inline bool timers_removal_is_wanted(const struct timers_removal *timers)
+{
+    return timers->name.length > 0;
+}
+
+// Takes the removals of all events of a namespace, before their positions are narrowed. It stays
+// unwanted if these positions can have no timer. ERR_MEMORY.
+int timers_removal_prepare(struct timers_removal *timers, const struct retention *retention,
+                           const struct removal *events,
+                           const struct removal *behind_seals) MUST_CHECK;
+
+// Makes `read` one that lists the waiting timers. ERR_MEMORY.
+int timers_removal_begin_count(struct timers_removal *timers, const struct retention *retention,
+                               struct read *read) MUST_CHECK;
+
+// Counts the timers of that read's last step, and returns whether more follow.
+bool timers_removal_count(struct timers_removal *timers, const struct read *read);
+
+// Adds the removals to the writer, if they are wanted. ERR_MEMORY.
+int timers_removal_write(const struct timers_removal *timers,
+                         struct event_writer *writer) MUST_CHECK;
