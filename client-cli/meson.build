@@ -99,6 +99,7 @@ cli_library = static_library(
     'common/library.c',
     'common/line_source.c',
     'common/losses.c',
+    'common/matches.c',
     'common/option_list.c',
     'common/option_parser.c',
     'common/option_values.c',

@@ -106,7 +106,8 @@ static void close_batch(struct acks *acks, struct ack_batch *batch)
 static bool takes_more(const struct ack_batch *batch, const struct ack_batch *like, uint32_t ranges)
 {
     return batch && !batch->is_closed && batch->is_nack == like->is_nack &&
-           batch->delay_ms == like->delay_ms && strcmp(batch->reason, like->reason) == 0 &&
+           batch->parks == like->parks && batch->delay_ms == like->delay_ms &&
+           strcmp(batch->reason, like->reason) == 0 &&
            batch->ranges_count + ranges <= ACK_RANGES_MAX;
 }
 
@@ -232,10 +233,10 @@ void acks_add_range(struct acks *acks, struct done_range range)
     append(acks, batch_of(acks->waiting.previous), range);
 }
 
-int acks_refuse(struct acks *acks, struct event_id id, uint32_t delay_ms, const char *reason,
-                struct instant now)
+int acks_refuse(struct acks *acks, struct event_id id, uint32_t delay_ms, bool parks,
+                const char *reason, struct instant now)
 {
-    struct ack_batch like = {.is_nack = true, .delay_ms = delay_ms, .since = now};
+    struct ack_batch like = {.is_nack = true, .parks = parks, .delay_ms = delay_ms, .since = now};
     if (reason) {
         size_t length = strnlen(reason, ACK_REASON_BYTES_MAX);
         // a character is not cut in two
@@ -327,6 +328,7 @@ static int send_batch(struct ack_batch *batch, struct core *core, uint64_t core_
             .ranges = buffer_bytes(&ranges),
             .delay_ms = batch->delay_ms,
             .reason = bytes_of_text(batch->reason),
+            .parks = batch->parks,
         };
     } else {
         request.ack = (struct request_ack){.attachment = core_id, .ranges = buffer_bytes(&ranges)};

@@ -13,6 +13,7 @@ enum { ACK_REASON_BYTES_MAX = 200 };
 struct ack_batch {
     struct list_node node;
     bool is_nack;
+    bool parks; // a refusal that gives the events up
     bool is_repeated;
     bool was_busy;  // the node was, and has done nothing
     bool is_closed; // takes no more; its ranges ascend
@@ -56,9 +57,9 @@ int acks_add(struct acks *acks, struct event_id id, struct instant now) MUST_CHE
 int acks_reserve(struct acks *acks, uint32_t ranges, struct instant now) MUST_CHECK;
 void acks_add_range(struct acks *acks, struct done_range range);
 
-// The event is to come again. `reason` may be NULL. The same errors.
-int acks_refuse(struct acks *acks, struct event_id id, uint32_t delay_ms, const char *reason,
-                struct instant now) MUST_CHECK;
+// The event is to come again, or with `parks` to be parked. `reason` may be NULL. The same errors.
+int acks_refuse(struct acks *acks, struct event_id id, uint32_t delay_ms, bool parks,
+                const char *reason, struct instant now) MUST_CHECK;
 
 // Whether it is acknowledged in a batch that is repeated and not answered.
 bool acks_is_repeated(const struct acks *acks, struct event_id id);

@@ -2,6 +2,7 @@
 
 #include "client/definition.h"
 
+#include "client/matches.h"
 #include "client/size.h"
 #include "client/standing.h"
 #include "proto/base/limits.h"
@@ -27,8 +28,8 @@ static int check_numbers(const struct weir_definition *from, struct reason *reas
         from->patterns_count + from->names_count > PATTERNS_MAX) {
         return reason_set(reason, ERR_LIMIT, "more than %d patterns and names", PATTERNS_MAX);
     }
-    if (from->attributes_count > ATTRIBUTE_MATCHES_MAX) {
-        return reason_set(reason, ERR_LIMIT, "more than %d attributes", ATTRIBUTE_MATCHES_MAX);
+    if (matches_check_count(WANTED_ATTRIBUTES(from), reason)) {
+        return ERR_LIMIT;
     }
     for (size_t i = 0; i < from->attributes_count; i++) {
         const struct weir_attribute *each = &from->attributes[i];
@@ -71,10 +72,7 @@ static size_t texts_length(const struct weir_definition *from)
     for (size_t i = 0; i < from->names_count; i++) {
         length += strlen(from->names[i]);
     }
-    for (size_t i = 0; i < from->attributes_count; i++) {
-        length += from->attributes[i].key.length + from->attributes[i].value.length;
-    }
-    return length;
+    return length + matches_length(WANTED_ATTRIBUTES(from));
 }
 
 static int keep_entries(struct definition *out, const char *const *texts, size_t count,
@@ -90,17 +88,6 @@ static int keep_entries(struct definition *out, const char *const *texts, size_t
             (struct filter_entry){.text = keep(&out->texts, text), .is_exact = is_exact};
     }
     return 0;
-}
-
-static void keep_attributes(struct definition *out, const struct weir_definition *from)
-{
-    for (size_t i = 0; i < from->attributes_count; i++) {
-        const struct weir_attribute *each = &from->attributes[i];
-        out->wanted.attributes[out->wanted.attributes_count++] = (struct attribute_match){
-            .name = keep(&out->texts, bytes_of(each->key.data, each->key.length)),
-            .value = keep(&out->texts, bytes_of(each->value.data, each->value.length)),
-        };
-    }
 }
 
 static void take_numbers(struct subscription_definition *wanted, const struct weir_definition *from)
@@ -147,7 +134,8 @@ static int fill(struct definition *out, const struct weir_definition *from, stru
     };
     err = keep_entries(out, from->patterns, from->patterns_count, false, reason);
     err = err ? err : keep_entries(out, from->names, from->names_count, true, reason);
-    keep_attributes(out, from);
+    out->wanted.attributes_count =
+        matches_keep(WANTED_ATTRIBUTES(from), &out->texts, out->wanted.attributes);
     take_numbers(&out->wanted, from);
     if (from->key_attribute) {
         out->wanted.key_attribute = keep(&out->texts, bytes_of_text(from->key_attribute));
@@ -227,10 +215,13 @@ int definition_write(const struct subscription_definition *from, struct buffer *
     struct weir_attribute *attributes = (void *)memory->data;
     const char **pointers = (void *)(attributes + from->attributes_count);
     memory->length = arrays_length(from);
+    uint32_t all_count = from->attributes_count -
+                         attribute_matches_count_any(from->attributes, from->attributes_count);
     *out = (struct weir_definition){
         .size = sizeof *out,
         .attributes = attributes,
-        .attributes_count = from->attributes_count,
+        .attributes_count = all_count,
+        .any_attributes = attributes + all_count,
         .time_min_ms = from->timestamp_min_ms,
         .order = from->is_stable_order ? WEIR_ORDER_STABLE : WEIR_ORDER_ARRIVAL,
         .is_transient = from->is_transient,
@@ -247,7 +238,9 @@ int definition_write(const struct subscription_definition *from, struct buffer *
     };
     for (uint32_t i = 0; i < from->attributes_count; i++) {
         const struct attribute_match *match = &from->attributes[i];
-        attributes[i] = (struct weir_attribute){
+        size_t place =
+            match->is_any ? all_count + out->any_attributes_count++ : i - out->any_attributes_count;
+        attributes[place] = (struct weir_attribute){
             .key = {.data = match->name.data, .length = match->name.length},
             .value = {.data = match->value.data, .length = match->value.length},
             .is_text = weir_is_text((struct weir_bytes){match->value.data, match->value.length}),

@@ -8,6 +8,7 @@ client_core_sources = files(
   'definition.c',
   'drafts.c',
   'handed.c',
+  'matches.c',
   'parts.c',
   'produces.c',
   'produces_results.c',

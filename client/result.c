@@ -391,6 +391,9 @@ int weir_result_subscription(const struct weir_result *result,
         .is_at_open_limit = row.flags & SUBSCRIPTION_ROW_AT_OPEN_LIMIT,
         .is_delayed_known = row.flags & SUBSCRIPTION_ROW_DELAYED_KNOWN,
         .delayed = row.delayed,
+        .is_paused = row.definition.is_paused != 0,
+        .rate_events = row.definition.rate_events,
+        .rate_period_ms = row.definition.rate_period_ms,
     };
     *row_out = &asked->subscription;
     return 0;

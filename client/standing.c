@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "client/matches.h"
 #include "client/size.h"
 #include "proto/base/limits.h"
 #include "proto/model/glob.h"
@@ -51,13 +52,8 @@ static int keep_attributes(struct standing *standing, const struct weir_subscrib
                            struct reason *reason)
 {
     struct request_subscribe *request = &standing->request;
-    for (size_t i = 0; i < options->attributes_count; i++) {
-        const struct weir_attribute *from = &options->attributes[i];
-        struct attribute_match *match = &request->attributes[i];
-        match->name = keep(&standing->texts, bytes_of(from->key.data, from->key.length));
-        match->value = keep(&standing->texts, bytes_of(from->value.data, from->value.length));
-    }
-    request->attributes_count = (uint32_t)options->attributes_count;
+    request->attributes_count =
+        matches_keep(WANTED_ATTRIBUTES(options), &standing->texts, request->attributes);
     request->timestamp_min_ms = options->time_min_ms;
     return attribute_matches_check(request->attributes, request->attributes_count, reason);
 }
@@ -129,8 +125,8 @@ static int check_numbers(const struct weir_subscribe_options *options, struct re
         options->patterns_count + options->names_count > PATTERNS_MAX) {
         return reason_set(reason, ERR_LIMIT, "more than %d patterns and names", PATTERNS_MAX);
     }
-    if (options->attributes_count > ATTRIBUTE_MATCHES_MAX) {
-        return reason_set(reason, ERR_LIMIT, "more than %d attributes", ATTRIBUTE_MATCHES_MAX);
+    if (matches_check_count(WANTED_ATTRIBUTES(options), reason)) {
+        return ERR_LIMIT;
     }
     if ((options->start == WEIR_START_CURSOR && !options->start_cursor) ||
         (options->stop == WEIR_STOP_CURSOR && !options->stop_cursor)) {
@@ -162,15 +158,6 @@ static size_t texts_length(const char *const *texts, size_t count)
     return length;
 }
 
-static size_t attributes_length(const struct weir_attribute *attributes, size_t count)
-{
-    size_t length = 0;
-    for (size_t i = 0; i < count; i++) {
-        length += attributes[i].key.length + attributes[i].value.length;
-    }
-    return length;
-}
-
 static int fill(struct standing *standing, const struct weir_subscribe_options *options,
                 struct reason *reason)
 {
@@ -180,7 +167,7 @@ static int fill(struct standing *standing, const struct weir_subscribe_options *
     }
     size_t length = texts_length(options->patterns, options->patterns_count) +
                     texts_length(options->names, options->names_count) +
-                    attributes_length(options->attributes, options->attributes_count);
+                    matches_length(WANTED_ATTRIBUTES(options));
     err = keep_cursors(standing, options, length, reason);
     err = err ? err
               : keep_entries(standing, options->patterns, options->patterns_count, false, reason);

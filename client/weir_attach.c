@@ -154,8 +154,8 @@ int weir_ack_up_to(struct weir *weir, uint64_t number, struct weir_id id)
     return end_call(weir, standing, event, err);
 }
 
-int weir_nack(struct weir *weir, uint64_t number, struct weir_id id, uint32_t delay_ms,
-              const char *reason)
+static int refuse(struct weir *weir, uint64_t number, struct weir_id id, uint32_t delay_ms,
+                  bool parks, const char *reason)
 {
     struct standing *standing;
     struct event_id event;
@@ -163,11 +163,22 @@ int weir_nack(struct weir *weir, uint64_t number, struct weir_id id, uint32_t de
     if (err != 0) {
         return err;
     }
-    err = acks_refuse(&standing->attachment->acks, event, delay_ms, reason, weir->now);
+    err = acks_refuse(&standing->attachment->acks, event, delay_ms, parks, reason, weir->now);
     if (err == 0) {
         handed_remove(&standing->attachment->handed, event);
     }
     return end_call(weir, standing, event, err);
+}
+
+int weir_nack(struct weir *weir, uint64_t number, struct weir_id id, uint32_t delay_ms,
+              const char *reason)
+{
+    return refuse(weir, number, id, delay_ms, false, reason);
+}
+
+int weir_park(struct weir *weir, uint64_t number, struct weir_id id, const char *reason)
+{
+    return refuse(weir, number, id, 0, true, reason);
 }
 
 int weir_extend(struct weir *weir, uint64_t number, struct weir_id id)

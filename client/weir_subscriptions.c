@@ -24,7 +24,7 @@ static int ask(struct weir *weir, enum subscriptions_request_kind which, enum ch
         struct request_subscriptions *request = &asked->request.subscriptions;
         request->which = which;
         request->mode = mode;
-        request->shows_backoff = !subscriptions_is_change(which);
+        request->shows_backoff = request->shows_queue = !subscriptions_is_change(which);
         asked->is_once = which >= SUBSCRIPTIONS_CREATE && mode != CHANGE_DRY_RUN;
         err = definition_read(definition, &asked->definition, &reason);
         request->start = asked->definition.start;
@@ -108,10 +108,36 @@ int weir_subscriptions_change(struct weir *weir, const struct weir_change *chang
                ticket_out);
 }
 
+static int read_pacing(const struct weir_tuning *from, struct tuning *tuning, struct reason *reason)
+{
+    enum { PERIOD_DEFAULT_MS = 1000 };
+    if (from->reserved != 0 || from->pause > WEIR_RESUME) {
+        return reason_set(reason, ERR_UNSUPPORTED,
+                          "this version of libweir (%s) does not know one of the options",
+                          WEIR_VERSION);
+    }
+    bool has_limit = from->rate_events != 0 && from->rate_events != WEIR_NO_RATE;
+    if (!has_limit && from->rate_period_ms != 0) {
+        return reason_set(reason, ERR_INVALID, "rate_period_ms needs a number in rate_events");
+    }
+    if (from->pause != 0) {
+        tuning_set(tuning, TUNING_PAUSED, from->pause == WEIR_PAUSE);
+    }
+    if (from->rate_events != 0) {
+        uint32_t period_ms = from->rate_period_ms != 0 ? from->rate_period_ms : PERIOD_DEFAULT_MS;
+        tuning_set(tuning, TUNING_RATE_EVENTS, has_limit ? from->rate_events : 0);
+        tuning_set(tuning, TUNING_RATE_PERIOD, has_limit ? period_ms : 0);
+    }
+    return 0;
+}
+
 static int read_tuning(const struct weir_tuning *from, struct tuning *tuning, struct reason *reason)
 {
     struct weir_tuning read = {0};
-    int err = from ? size_read(from, &read, offsetof(struct weir_tuning, reserved), reason) : 0;
+    int err = from ? size_read(from, &read, offsetof(struct weir_tuning, reserved_2), reason) : 0;
+    if (err == 0) {
+        err = read_pacing(&read, tuning, reason);
+    }
     if (err != 0) {
         return err;
     }

@@ -47,6 +47,7 @@ paths:
         - $ref: "#/components/parameters/since"
         - $ref: "#/components/parameters/from-number"
         - $ref: "#/components/parameters/attr"
+        - $ref: "#/components/parameters/attr-any"
         - $ref: "#/components/parameters/not-before"
         - $ref: "#/components/parameters/order"
         - $ref: "#/components/parameters/limit"
@@ -745,6 +746,7 @@ paths:
         - $ref: "#/components/parameters/from-number"
         - $ref: "#/components/parameters/patterns"
         - $ref: "#/components/parameters/attr"
+        - $ref: "#/components/parameters/attr-any"
         - $ref: "#/components/parameters/not-before"
         - $ref: "#/components/parameters/order"
         - $ref: "#/components/parameters/wait-for"
@@ -816,13 +818,24 @@ paths:
       summary: Change one or more options of a subscription in place
       description: >-
         The position, the leases and the attempts so far stay. A shorter ack-wait applies to new
-        leases. Bookmarks and Redis groups get 400.
+        leases. Bookmarks get 400, and Redis groups take only paused and rate. These two need
+        format 4.
       parameters:
         - *attempts
         - *ack_wait
         - *concurrency
         - *retry_delay
         - *retry_delay_max
+        - name: paused
+          in: query
+          description: While it is true, no event is delivered, and next waits or ends empty.
+          schema: {type: boolean}
+        - name: rate
+          in: query
+          description: >-
+            Deliver at most EVENTS/PERIOD, evenly spaced, or none to remove the limit. Up to
+            1000000 events in up to 1d.
+          schema: {type: string, pattern: "^(none|[0-9]+/([0-9]*(ms|s|m|h|d))([0-9]+(ms|s|m|h))*)$", examples: [100/1s]}
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
       requestBody: *options
@@ -1043,6 +1056,21 @@ paths:
           in: query
           description: A text that is kept if the events are parked.
           schema: {type: string, examples: [bounced]}
+      requestBody: *leases
+      responses: *settle_responses
+
+  /subscriptions/{name}/park:
+    parameters: *subscription_name
+    post:
+      operationId: parkEvents
+      summary: Park leased events at once, whatever attempts they have left
+      description: It needs format 4.
+      parameters:
+        - $ref: "#/components/parameters/lease"
+        - name: reason
+          in: query
+          description: A text that is kept with the parked events.
+          schema: {type: string, examples: [no such user]}
       requestBody: *leases
       responses: *settle_responses
 
@@ -1472,7 +1500,16 @@ components:
     attr:
       name: attr
       in: query
-      description: Only events with these attributes, each as KEY=VALUE.
+      description: >-
+        Only events with all these attributes, each as KEY=VALUE. If a key has two values here, the
+        answer has the header Weir-Warning, because attr-any was probably meant.
+      schema: {type: array, maxItems: 16, items: {type: string, pattern: "^[^=]+=", examples: [colour=red]}}
+    attr-any:
+      name: attr-any
+      in: query
+      description: >-
+        Only events that have one of these values for each key, each as KEY=VALUE. They count
+        towards the 16 of attr. In a subscription they need format 4.
       schema: {type: array, maxItems: 16, items: {type: string, pattern: "^[^=]+=", examples: [colour=red]}}
     not-before:
       name: not-before
@@ -1891,7 +1928,7 @@ components:
       properties:
         name: *string
         kind: {type: string, examples: [worker, link, incoming, archive, backup, processor]}
-        state: {type: string, examples: [stuck, silent, failing, behind, partial, unknown, away, ok]}
+        state: {type: string, examples: [stuck, silent, failing, behind, partial, unknown, away, paused, ok]}
         stalled: *boolean
         lag_events: {type: [integer, "null"], format: int64}
         lag_at_least: *boolean
@@ -1915,9 +1952,10 @@ components:
         generation: *id
         patterns: {type: array, items: *name}
         names: {type: array, items: *name}
-        attributes:
+        attributes: &matches
           type: array
           items: {type: object, properties: {key: *string, value: *string, value_base64: *string}}
+        any_attributes: *matches
         not_before: {type: [string, "null"], format: date-time}
         order: {type: string, enum: [arrival, stable]}
         group_key: *string
@@ -1926,6 +1964,8 @@ components:
         ack_wait_ms: *integer
         retry_delay_ms: *integer
         retry_delay_max_ms: *integer
+        paused: *boolean
+        rate: {type: [string, "null"], examples: [100/1s]}
         checkpoint_every: *integer
         checkpoint_after_ms: *integer
         queue: *integer

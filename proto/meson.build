@@ -155,6 +155,7 @@ text_library = static_library(
     'text/removal_json.c',
     'text/opaque_cursor.c',
     'text/parse.c',
+    'text/rate.c',
     'text/status_json.c',
     'text/subscription_json.c',
     'text/timer_time.c',

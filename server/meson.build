@@ -58,6 +58,7 @@ group_sources = files(
   'durable/core/group_keys.c',
   'durable/core/group_leases.c',
   'durable/core/group_open.c',
+  'durable/core/group_pace.c',
   'durable/core/group_pending.c',
   'durable/core/group_position.c',
   'durable/core/group_retry.c',

@@ -5,6 +5,7 @@
 #include <assert.h>
 
 #include "proto/base/link_folder.h"
+#include "proto/text/parse.h"
 
 enum { TABLE_BYTES_MAX = 48 }; // leaves room for the suffixes of indexes in PostgreSQL's 63
 enum { JOBS_DEFAULT = 8, JOBS_MAX = 16, TIMEOUT_DEFAULT_MS = 30000, RETRY_DELAY_DEFAULT_MS = 1000 };
@@ -253,6 +254,7 @@ static const struct scope {
     {"timeout", FOR_WEBHOOK},
     {"group-key", FOR_WEBHOOK},
     {"attempts", FOR_WEBHOOK},
+    {"park-status", FOR_WEBHOOK},
     {"ack-wait", FOR_WEBHOOK},
     {"concurrency", FOR_WEBHOOK},
     {"retry-delay", FOR_WEBHOOK},
@@ -335,6 +337,17 @@ static void check_into(void *input, const char *text, struct option_parser *pars
     refuse_positions(input, text, parser);
 }
 
+static void add_park_status(void *input, const char *text, struct option_parser *parser)
+{
+    struct connect_arguments *arguments = input;
+    uint64_t status = 400;
+    if (!parse_number(text, 400, 499, &status) || status == 429) {
+        option_refuse(parser, "--park-status: '%s' is not a status from 400 to 499, other than 429",
+                      text);
+    }
+    arguments->options.webhook.parks_at[status - 400] = true;
+}
+
 static void set_group_key(void *input, const char *text, struct option_parser *parser)
 {
     struct connect_arguments *arguments = input;
@@ -399,6 +412,9 @@ static const struct option_row connect_rows[] = {
      "Add these headers, such as Authorization: one NAME: VALUE in each line. The file is read "
      "again for each request",
      AS_TEXT(struct connect_arguments, options.webhook.headers_file), .complete = COMPLETE_FILE},
+    {"park-status", 0, "STATUS", &webhook_group,
+     "Park an event at once if the receiver answers with this status, such as 422; repeatable",
+     .set = add_park_status},
     {"body", 0, "FORM", &webhook_group,
      "json: the whole event. raw: only its data, with the headers weir-event-id and "
      "weir-namespace (default: json)",

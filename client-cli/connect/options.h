@@ -36,6 +36,7 @@ struct connect_options {
     struct {
         const char *secret_file;
         const char *headers_file;
+        bool parks_at[100]; // by the status of an answer, less 400
         bool has_raw_body;
         uint64_t jobs;
         uint64_t timeout_ms;

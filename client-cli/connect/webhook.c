@@ -331,11 +331,14 @@ static void on_refusal(struct webhook *webhook, struct delivery *delivery)
     weir_id_format(delivery->id, id);
     delivery_describe_failure(delivery, reason);
     progress_clear(&webhook->progress);
-    cli_say("event %s, attempt %" PRIu32 ": %s", id, delivery->attempt, reason);
+    const long status = delivery_status(delivery);
+    bool parks = status / 100 == 4 && webhook->options->webhook.parks_at[status - 400];
+    cli_say("event %s, attempt %" PRIu32 ": %s%s", id, delivery->attempt, reason,
+            parks ? "; parking it" : "");
     uint32_t delay_ms =
         webhook->has_backoff ? 0 : retry_backoff_ms(DEFAULT_BACKOFF, delivery->attempt - 1);
-    tell_group(webhook,
-               (struct acknowledgement){ACK_NOT, delivery->place, delivery->id, delay_ms, reason});
+    tell_group(webhook, (struct acknowledgement){parks ? ACK_PARK : ACK_NOT, delivery->place,
+                                                 delivery->id, delay_ms, reason});
     finish_delivery(webhook, delivery);
     webhook->failed++;
 }

@@ -29,7 +29,8 @@ struct old_subscription {
     char *key_attribute;
     char *cursor;
     struct weir_id generation;
-    uint64_t lag_events; // includes the waiting retries
+    uint64_t lag_events;       // includes the waiting retries
+    struct weir_tuning pacing; // its pause and its rate limit, which no definition has
 };
 
 static void old_subscription_deinit(struct old_subscription *old)
@@ -46,7 +47,7 @@ static int copy_subscription(const struct weir_subscription_row *row, struct old
 {
     const struct weir_definition *found = row->definition;
     if (found->patterns_count > PATTERNS_MAX || found->names_count > 0 ||
-        found->attributes_count > 0 || found->is_transient) {
+        found->attributes_count > 0 || found->any_attributes_count > 0 || found->is_transient) {
         return reason_set(reason, ERR_INVALID,
                           "a webhook has not created it, so choose another name");
     }
@@ -59,6 +60,10 @@ static int copy_subscription(const struct weir_subscription_row *row, struct old
     }
     old->generation = row->generation;
     old->lag_events = row->lag_events;
+    old->pacing = (struct weir_tuning){.size = sizeof old->pacing,
+                                       .pause = row->is_paused ? WEIR_PAUSE : 0,
+                                       .rate_events = row->rate_events,
+                                       .rate_period_ms = row->rate_period_ms};
     old->settings = *found;
     old->settings.size = sizeof old->settings;
     old->settings.patterns = (const char *const *)old->patterns;
@@ -152,6 +157,28 @@ static void say_position(const char *name, const struct old_subscription *old, u
     }
 }
 
+static int restore_pacing(struct weir *weir, const char *name, const struct weir_tuning *pacing,
+                          struct reason *reason)
+{
+    if (pacing->pause == 0 && pacing->rate_events == 0) {
+        return 0;
+    }
+    const struct weir_result *result = NULL;
+    uint64_t ticket = 0;
+    int err = weir_subscriptions_set(weir, name, pacing, NULL, &ticket);
+    if (err == 0) {
+        err = weir_wait_result(weir, ticket, -1, &result);
+    }
+    if (err == WEIR_WOKEN || (err == 0 && result->err == 0)) {
+        return err;
+    }
+    return reason_set(
+        reason, err != 0 ? err : result->err,
+        "it has the new patterns, but may have lost its pause and its rate limit (%s): "
+        "set them again",
+        err != 0 ? weir_err_text(err) : result->text);
+}
+
 static int change_patterns(struct weir *weir, const struct connect_options *options,
                            const char *draft, const struct old_subscription *old,
                            struct reason *reason)
@@ -164,7 +191,8 @@ static int change_patterns(struct weir *weir, const struct connect_options *opti
     int result = old->lag_events > 0 ? count_repeats(weir, draft, old, &repeats, reason) : 0;
     if (result != 0 || (result = bookmark_create(draft, weir, &wanted, reason)) ||
         (result = bookmark_delete(options->name, weir, reason)) ||
-        (result = bookmark_create(options->name, weir, &wanted, reason))) {
+        (result = bookmark_create(options->name, weir, &wanted, reason)) ||
+        (result = restore_pacing(weir, options->name, &old->pacing, reason))) {
         return result;
     }
     say_position(options->name, old, repeats);
@@ -185,7 +213,10 @@ static int restore_draft(struct weir *weir, const char *name, const char *draft,
     if (result != 0) {
         return result;
     }
-    cli_say("%s: an interrupted --accept-changes is now complete", name);
+    cli_say(
+        "%s: an interrupted --accept-changes is now complete. If the subscription was paused or "
+        "had a rate limit, set that again",
+        name);
     return bookmark_delete(draft, weir, reason);
 }
 

@@ -7,6 +7,7 @@
 #include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/link_name.h"
+#include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
 #include "client-cli/consume/replay_state.h"
 #include "proto/model/glob.h"
@@ -193,11 +194,7 @@ static int choose_start(struct replay *replay, struct buffer *last_out)
     // An event lies in the folder of its day or a later one, less a day for a clock that was ahead.
     uint32_t day = (uint32_t)(subscribe->time_min_ms / ARCHIVE_DAY_MS);
     archive_seek_day(&replay->archive, day > 0 ? day - 1 : 0);
-    for (size_t i = 0; i < subscribe->attributes_count; i++) {
-        const struct weir_attribute *attribute = &subscribe->attributes[i];
-        replay->matches[i] =
-            (struct attribute_match){bytes_from(attribute->key), bytes_from(attribute->value)};
-    }
+    replay->matches_count = matches_of_read(subscribe, replay->matches);
     return err;
 }
 

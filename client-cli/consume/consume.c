@@ -6,6 +6,7 @@
 #include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/gone_notices.h"
+#include "client-cli/common/matches.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/read_options.h"
 #include "client-cli/common/views.h"
@@ -26,6 +27,7 @@ struct options {
     struct consumer_options consumer;
     struct patterns patterns;
     struct weir_attribute attributes[ATTRIBUTES_MATCHED_MAX];
+    struct weir_attribute any_attributes[ATTRIBUTES_MATCHED_MAX];
     bool has_parent;
     uint8_t parent[EVENT_ID_KEY_LENGTH]; // the value of one of the attributes
     struct read_options read;
@@ -106,35 +108,54 @@ static int check_attribute(const struct weir_attribute *attribute, struct weir_r
     return err;
 }
 
-static void add_attribute(void *input, const char *text, struct option_parser *parser)
+static bool has_all_attributes(const struct options *options)
 {
-    struct options *options = input;
-    struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
+    const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
+    return subscribe->attributes_count + subscribe->any_attributes_count == ATTRIBUTES_MATCHED_MAX;
+}
+
+static struct weir_attribute read_attribute(const struct options *options, const char *option,
+                                            const char *text, struct option_parser *parser)
+{
     const char *equals = strchr(text, '=');
     struct weir_reason reason;
     if (!equals) {
-        option_refuse(parser, "--attr: '%s' is not KEY=VALUE", text);
+        option_refuse(parser, "%s: '%s' is not KEY=VALUE", option, text);
     }
-    if (subscribe->attributes_count == ATTRIBUTES_MATCHED_MAX) {
-        option_refuse(parser, "--attr: too many with '%s', at most %d", text,
+    if (has_all_attributes(options)) {
+        option_refuse(parser, "%s: too many with '%s', at most %d", option, text,
                       ATTRIBUTES_MATCHED_MAX);
     }
-    struct weir_attribute *attribute = &options->attributes[subscribe->attributes_count++];
-    *attribute = (struct weir_attribute){
+    const struct weir_attribute attribute = {
         .key = {.data = text, .length = (size_t)(equals - text)},
         .value = weir_text(equals + 1),
         .is_text = true,
     };
-    if (check_attribute(attribute, &reason) != 0) {
-        option_refuse(parser, "--attr: '%s': %s", text, reason.text);
+    if (check_attribute(&attribute, &reason) != 0) {
+        option_refuse(parser, "%s: '%s': %s", option, text, reason.text);
     }
+    return attribute;
+}
+
+static void add_attribute(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    const struct weir_attribute attribute = read_attribute(options, "--attr", text, parser);
+    options->attributes[options->consumer.subscribe.attributes_count++] = attribute;
+}
+
+static void add_any_attribute(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    const struct weir_attribute attribute = read_attribute(options, "--attr-any", text, parser);
+    options->any_attributes[options->consumer.subscribe.any_attributes_count++] = attribute;
 }
 
 static void set_parent(void *input, const char *text, struct option_parser *parser)
 {
     struct options *options = input;
     size_t *count = &options->consumer.subscribe.attributes_count;
-    if (options->has_parent || *count == ATTRIBUTES_MATCHED_MAX) {
+    if (options->has_parent || has_all_attributes(options)) {
         option_refuse(parser, "--parent: give it once, with at most %d --attr",
                       ATTRIBUTES_MATCHED_MAX - 1);
     }
@@ -175,15 +196,16 @@ static void find_name(struct options *options, struct option_parser *parser)
 static void check_backwards(const struct options *options, struct option_parser *parser)
 {
     const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
-    const char *unfit = subscribe->stop == WEIR_STOP_NEVER ? "--tail"
-                        : options->durable.name            ? "--subscription"
-                        : options->consumer.cursor_file    ? "--cursor-file"
-                        : options->has_parent              ? "--parent"
-                        : subscribe->attributes_count > 0  ? "--attr"
-                        : subscribe->time_min_ms > 0       ? "--not-before"
-                        : subscribe->has_marks             ? "--marks"
-                        : subscribe->number_min == 0       ? options->start
-                                                           : NULL;
+    const char *unfit = subscribe->stop == WEIR_STOP_NEVER    ? "--tail"
+                        : options->durable.name               ? "--subscription"
+                        : options->consumer.cursor_file       ? "--cursor-file"
+                        : options->has_parent                 ? "--parent"
+                        : subscribe->attributes_count > 0     ? "--attr"
+                        : subscribe->any_attributes_count > 0 ? "--attr-any"
+                        : subscribe->time_min_ms > 0          ? "--not-before"
+                        : subscribe->has_marks                ? "--marks"
+                        : subscribe->number_min == 0          ? options->start
+                                                              : NULL;
     if (unfit) {
         option_refuse(parser, "%s cannot be combined with --backwards", unfit);
     }
@@ -421,8 +443,8 @@ static const struct option_row rows[] = {
      "Follow, and stop after the first event with the attribute final=true. Any other end is a "
      "failure, and --on-gone defaults to fail",
      AS_FLAG(struct options, consumer.ends_at_final), .set = set_tail},
-    {"attr", 0, "KEY=VALUE", NULL,
-     "Only events with this attribute; repeatable, then they must have all", .set = add_attribute},
+    {"attr", 0, "KEY=VALUE", NULL, ATTR_HELP, .set = add_attribute},
+    {"attr-any", 0, "KEY=VALUE", NULL, ATTR_ANY_HELP, .set = add_any_attribute},
     {"parent", 'P', "ID", NULL, "Only the children of this event, such as its replies",
      .set = set_parent},
     {"last", 0, "N", &start_group, "Start with the last N matching events; at most 65536",
@@ -533,6 +555,8 @@ static int run_group(const struct cli *cli, struct options *options)
     definition->patterns_count = subscribe->patterns_count;
     definition->attributes = subscribe->attributes;
     definition->attributes_count = subscribe->attributes_count;
+    definition->any_attributes = subscribe->any_attributes;
+    definition->any_attributes_count = subscribe->any_attributes_count;
     definition->time_min_ms = subscribe->time_min_ms;
     definition->order = subscribe->order;
     definition->start = subscribe->number_min > 0 ? WEIR_START_NUMBER : subscribe->start;
@@ -598,6 +622,8 @@ static int run(struct cli *cli, int argc, char **argv)
     subscribe->patterns = options.patterns.texts;
     subscribe->patterns_count = options.patterns.count;
     subscribe->attributes = options.attributes;
+    subscribe->any_attributes = options.any_attributes;
+    matches_warn(subscribe->attributes, subscribe->attributes_count);
     options.consumer.read = &options.read;
     int status = ambiguous_id_check(cli, options.start_id_option, options.start_id_text);
     if (status == 0) {

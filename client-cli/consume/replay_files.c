@@ -134,7 +134,6 @@ static int encode_attributes(struct replay *replay, struct weir_event *event)
 static int print_parsed(struct replay *replay, uint64_t timestamp_ms)
 {
     const struct event_json *json = &replay->json;
-    uint32_t matches_count = (uint32_t)replay->options.subscribe.attributes_count;
     struct weir_event event = {
         .id = id_to(json->id),
         .parent = id_to(json->parent),
@@ -144,8 +143,8 @@ static int print_parsed(struct replay *replay, uint64_t timestamp_ms)
         .number = json->number,
     };
     int err = encode_attributes(replay, &event);
-    if (err != 0 ||
-        !attribute_matches_all(replay->matches, matches_count, bytes_from(event.attributes))) {
+    if (err != 0 || !attribute_matches_all(replay->matches, replay->matches_count,
+                                           bytes_from(event.attributes))) {
         return err;
     }
     replay->printed++;
@@ -155,7 +154,7 @@ static int print_parsed(struct replay *replay, uint64_t timestamp_ms)
 static bool copies_lines(const struct replay *replay)
 {
     return replay->options.format == FORMAT_JSON && !replay->output.is_terminal &&
-           replay->options.subscribe.attributes_count == 0;
+           replay->matches_count == 0;
 }
 
 static int on_line(struct replay *replay, struct bytes line)

@@ -21,6 +21,7 @@ struct replay {
     struct globs archived; // none: all namespaces
     struct globs wanted;   // none: all that are archived
     struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
+    uint32_t matches_count;
     char time_min[TIMESTAMP_TEXT_LENGTH + 1]; // such texts sort like their times
 
     bool has_position;   // otherwise the first file that is read gives it

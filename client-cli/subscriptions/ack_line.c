@@ -29,6 +29,9 @@ int ack_line_parse(char *line, struct acknowledgement *out, struct weir_reason *
     } else if (strcmp(word, "nack") == 0) {
         parsed.kind = ACK_NOT;
         word = take_word(&rest);
+    } else if (strcmp(word, "park") == 0) {
+        parsed.kind = ACK_PARK;
+        word = take_word(&rest);
     } else if (strcmp(word, "working") == 0) {
         parsed.kind = ACK_WORKING;
         word = take_word(&rest);
@@ -50,6 +53,8 @@ int ack_line_parse(char *line, struct acknowledgement *out, struct weir_reason *
             parsed.delay_ms = delay_ms < UINT32_MAX ? (uint32_t)delay_ms : UINT32_MAX;
             (void)take_word(&rest);
         }
+        parsed.reason = *rest ? rest : NULL;
+    } else if (parsed.kind == ACK_PARK) {
         parsed.reason = *rest ? rest : NULL;
     } else if (*rest) {
         snprintf(reason->text, sizeof reason->text, "unexpected '%.40s' after the id", rest);

@@ -221,6 +221,9 @@ static int apply_tuning(const struct cli *cli, struct weir *weir,
         .ack_wait_ms = given->ack_wait_ms,
         .retry_delay_ms = given->retry_delay_ms,
         .retry_delay_max_ms = given->retry_delay_max_ms,
+        .pause = options->pacing.pause,
+        .rate_events = options->pacing.rate_events,
+        .rate_period_ms = options->pacing.rate_period_ms,
     };
     const struct weir_result *result = NULL;
     uint64_t ticket = 0;
@@ -231,7 +234,9 @@ static int apply_tuning(const struct cli *cli, struct weir *weir,
         return status;
     }
     if (result->err == WEIR_ERR_UNSUPPORTED) {
-        cli_say("set needs all nodes to be newer than 1.0.0");
+        cli_say("%s", tuning.pause != 0 || tuning.rate_events != 0
+                          ? "--pause, --resume and --rate need all nodes to be newer than 1.1.0"
+                          : "set needs all nodes to be newer than 1.0.0");
     }
     return change_report_refusal(options->change.name, result);
 }
@@ -251,7 +256,10 @@ int change_run_set(const struct cli *cli, const struct change_options *options)
     }
     struct output output;
     output_init(&output, cli->signal);
-    status = output_end(&output, output_text(&output, "changed %s\n", options->change.name));
+    const char *done = options->pacing.pause == WEIR_PAUSE    ? "paused"
+                       : options->pacing.pause == WEIR_RESUME ? "resumed"
+                                                              : "changed";
+    status = output_end(&output, output_text(&output, "%s %s\n", done, options->change.name));
     output_deinit(&output);
     return status;
 }

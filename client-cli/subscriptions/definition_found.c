@@ -10,7 +10,6 @@
 #include "proto/model/retry_backoff.h"
 
 #include "client-cli/common/views.h"
-#include "client-cli/subscriptions/own_filter.h"
 #include "proto/base/bytes.h"
 
 struct search {
@@ -104,15 +103,27 @@ static bool are_patterns_equal(const struct weir_definition *asked,
     return are_equal;
 }
 
-static bool are_attributes_equal(const struct weir_definition *asked,
-                                 const struct weir_definition *actual)
+static bool attributes_contain(const struct weir_attribute *attributes, size_t count,
+                               const struct weir_attribute *wanted)
 {
-    bool are_equal = asked->attributes_count == actual->attributes_count;
-    for (size_t i = 0; i < asked->attributes_count && are_equal; i++) {
-        are_equal = definition_has_attribute(actual, bytes_from(asked->attributes[i].key),
-                                             bytes_from(asked->attributes[i].value));
+    for (size_t i = 0; i < count; i++) {
+        if (bytes_equal(bytes_from(attributes[i].key), bytes_from(wanted->key)) &&
+            bytes_equal(bytes_from(attributes[i].value), bytes_from(wanted->value))) {
+            return true;
+        }
     }
-    return are_equal;
+    return false;
+}
+
+// Without any attributes, the option was not given.
+static bool do_attributes_differ(const struct weir_attribute *asked, size_t asked_count,
+                                 const struct weir_attribute *actual, size_t actual_count)
+{
+    bool are_equal = asked_count == 0 || asked_count == actual_count;
+    for (size_t i = 0; i < asked_count && are_equal; i++) {
+        are_equal = attributes_contain(actual, actual_count, &asked[i]);
+    }
+    return !are_equal;
 }
 
 static bool is_key_equal(const struct weir_definition *asked, const struct weir_definition *actual)
@@ -148,8 +159,13 @@ const char *definition_difference(const struct weir_definition *asked,
     if (asked->patterns_count > 0 && !are_patterns_equal(asked, actual)) {
         return "--namespace";
     }
-    if (asked->attributes_count > 0 && !are_attributes_equal(asked, actual)) {
+    if (do_attributes_differ(asked->attributes, asked->attributes_count, actual->attributes,
+                             actual->attributes_count)) {
         return "--attr";
+    }
+    if (do_attributes_differ(asked->any_attributes, asked->any_attributes_count,
+                             actual->any_attributes, actual->any_attributes_count)) {
+        return "--attr-any";
     }
     if (asked->key != WEIR_KEY_NONE && !is_key_equal(asked, actual)) {
         return "--group-key";

@@ -6,6 +6,7 @@
 #include <ctype.h>
 #include <string.h>
 
+#include "client-cli/common/matches.h"
 #include "client-cli/common/option_values.h"
 #include "proto/text/parse.h"
 
@@ -122,31 +123,55 @@ static void add_pattern(void *input, const char *pattern, struct option_parser *
     definition->patterns = options->patterns;
 }
 
-static void add_attribute(void *input, const char *text, struct option_parser *parser)
+static struct weir_attribute read_attribute(const struct weir_definition *definition,
+                                            const char *option, const char *text,
+                                            struct option_parser *parser)
 {
-    struct definition_options *options = input;
-    struct weir_definition *definition = &options->definition;
     const char *equals = strchr(text, '=');
     if (!equals || equals == text) {
-        option_refuse(parser, "--attr: '%s' is not KEY=VALUE", text);
+        option_refuse(parser, "%s: '%s' is not KEY=VALUE", option, text);
     }
-    if (definition->attributes_count == DEFINITION_ATTRIBUTES_MAX) {
+    if (definition->attributes_count + definition->any_attributes_count ==
+        DEFINITION_ATTRIBUTES_MAX) {
         option_refuse(parser, "too many attributes: at most %d", DEFINITION_ATTRIBUTES_MAX);
     }
-    options->attributes[definition->attributes_count++] = (struct weir_attribute){
+    return (struct weir_attribute){
         .key = {.data = text, .length = (size_t)(equals - text)},
         .value = weir_text(equals + 1),
         .is_text = true,
     };
+}
+
+static void add_attribute(void *input, const char *text, struct option_parser *parser)
+{
+    struct definition_options *options = input;
+    struct weir_definition *definition = &options->definition;
+    const struct weir_attribute attribute = read_attribute(definition, "--attr", text, parser);
+    options->attributes[definition->attributes_count++] = attribute;
     definition->attributes = options->attributes;
+}
+
+static void add_any_attribute(void *input, const char *text, struct option_parser *parser)
+{
+    struct definition_options *options = input;
+    struct weir_definition *definition = &options->definition;
+    const struct weir_attribute attribute = read_attribute(definition, "--attr-any", text, parser);
+    options->any_attributes[definition->any_attributes_count++] = attribute;
+    definition->any_attributes = options->any_attributes;
+}
+
+static void check_selection(void *input, struct option_parser *parser)
+{
+    const struct definition_options *options = input;
+    matches_warn(options->attributes, options->definition.attributes_count);
 }
 
 static const struct option_row selection_rows[] = {
     {"namespace", 'n', "PATTERN", &selection_group,
      "Only events whose namespace matches; repeatable. See `weir help consume'", .set = add_pattern,
      .label = "-n", .complete = COMPLETE_NAMESPACE, .is_usual = true},
-    {"attr", 0, "KEY=VALUE", &selection_group,
-     "Only events with this attribute; repeatable, then they must have all", .set = add_attribute},
+    {"attr", 0, "KEY=VALUE", &selection_group, ATTR_HELP, .set = add_attribute},
+    {"attr-any", 0, "KEY=VALUE", &selection_group, ATTR_ANY_HELP, .set = add_any_attribute},
     {"not-before", 0, "TIME", &selection_group, "Only events from this time on",
      AS_MOMENT(struct definition_options, definition.time_min_ms)},
     {"order", 0, "ORDER", &selection_group,
@@ -155,7 +180,7 @@ static const struct option_row selection_rows[] = {
     {0},
 };
 
-const struct option_set selection_option_set = {selection_rows};
+const struct option_set selection_option_set = {selection_rows, check_selection};
 
 // --- How it is shared --------------------------------------------------------------------------
 

@@ -19,6 +19,7 @@ struct definition_options {
     struct weir_definition definition; // its views are of this struct and of the arguments
     const char *patterns[DEFINITION_PATTERNS_MAX];
     struct weir_attribute attributes[DEFINITION_ATTRIBUTES_MAX];
+    struct weir_attribute any_attributes[DEFINITION_ATTRIBUTES_MAX];
     const char *start;         // the option that said where to start; NULL: none
     const char *start_id_text; // its value, if that is an id
 };

@@ -36,7 +36,6 @@ enum {
     ASK_AGAIN_MS = 10000,
     ATTEMPTS_DEFAULT = 10,
     TAGS_MAX = 64,
-    PARKED_TEXT_SIZE = 300, // with the longest name
     EXTENSIONS_PER_ACK_WAIT = 3,
     EXTEND_PAUSE_MS_MAX = 20000, // a group waits at most a minute for a consumer that has moved
     START_AGAIN_MS = 1000,
@@ -100,24 +99,6 @@ static void extend(struct exec *exec, const struct job *job)
     }
 }
 
-// Not every time that an event was handed out counts as a failure. Only the node knows whether this
-// was the last, so we say after how many it parks the event.
-static void say_failed(const struct exec *exec, const struct job *job, const char *id,
-                       const char *reason)
-{
-    char limit[32] = "";
-    char parked[PARKED_TEXT_SIZE] = "";
-    if (exec->attempts != WEIR_ATTEMPTS_FOR_EVER && job->attempt <= exec->attempts) {
-        snprintf(limit, sizeof limit, " of %" PRIu32, exec->attempts);
-    }
-    if (job->attempt >= exec->attempts) {
-        snprintf(parked, sizeof parked,
-                 "; after %" PRIu32 " failed attempt%s it is parked in /$weir/parked/%s",
-                 exec->attempts, exec->attempts > 1 ? "s" : "", exec->options->subscription);
-    }
-    cli_say("event %s, attempt %" PRIu32 "%s: %s%s", id, job->attempt, limit, reason, parked);
-}
-
 static void fail(struct exec *exec, const struct job *job, const char *reason)
 {
     char id[WEIR_ID_TEXT_SIZE];
@@ -129,13 +110,13 @@ static void fail(struct exec *exec, const struct job *job, const char *reason)
         return; // at once, when this consumer leaves
     }
     struct acknowledgement what = {
-        .kind = ACK_NOT,
+        .kind = job->is_hopeless ? ACK_PARK : ACK_NOT,
         .place = job->place,
         .id = job->id,
         .delay_ms = exec_retry_delay_ms(exec->options, exec->has_backoff, job->attempt),
         .reason = reason,
     };
-    say_failed(exec, job, id, reason);
+    job_say_failed(job, exec->options->subscription, exec->attempts, reason);
     acknowledge(exec, &what);
     if (instant_reached(exec->ask_at, clock_now())) {
         exec->ask_at = instant_add(clock_now(), duration_ms(ASK_AGAIN_MS));
@@ -223,6 +204,8 @@ static void on_ended(struct exec *exec, struct job **place)
     char reason[JOB_REASON_LENGTH + 1];
     int wait_status = job_take_status(*place, &exec->member.wakes);
     job_reason(*place, wait_status, exec->options->timeout_ms, reason);
+    (*place)->is_hopeless = WIFEXITED(wait_status) && !(*place)->is_timed_out &&
+                            exec->options->parks_at[WEXITSTATUS(wait_status)];
     conclude_job(exec, place, job_has_succeeded(*place, wait_status) ? NULL : reason);
 }
 

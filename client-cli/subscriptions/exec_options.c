@@ -6,6 +6,7 @@
 #include "client-cli/common/option_values.h"
 #include "proto/base/utf8.h"
 #include "proto/model/retry_backoff.h"
+#include "proto/text/parse.h"
 
 enum {
     RETRY_DELAY_DEFAULT_MS = 1000,
@@ -31,6 +32,11 @@ static void check_together(void *input, struct option_parser *parser)
     }
     if (options->in_flight > 0 && options->in_flight < options->jobs) {
         option_refuse(parser, "--in-flight must be at least --jobs");
+    }
+    if (options->has_park_status && options->reply.has_errors) {
+        option_refuse(
+            parser,
+            "--park-status cannot be combined with --reply-errors, which answers every failure");
     }
     if (!options->reply.is_on && (options->reply.has_errors || options->reply.type)) {
         option_refuse(parser, "%s needs --reply",
@@ -68,6 +74,16 @@ static void check_reply_type(void *input, const char *text, struct option_parser
     }
 }
 
+static void add_park_status(void *input, const char *text, struct option_parser *parser)
+{
+    struct exec_options *options = input;
+    uint64_t status = 0;
+    if (!parse_number(text, 1, UINT8_MAX, &status)) {
+        option_refuse(parser, "--park-status: '%s' is not an exit status from 1 to 255", text);
+    }
+    options->parks_at[status] = options->has_park_status = true;
+}
+
 static void set_command(void *input, const char *text, struct option_parser *parser)
 {
     struct exec_options *options = input;
@@ -101,6 +117,9 @@ static const struct option_row rows[] = {
      "Wait this long before trying a failed event again, twice as long each time, up to 5m "
      "(default: the subscription's retry delay if it has one, else 1s)",
      AS_DURATION(struct exec_options, retry_delay_ms, 0, INT32_MAX), .aliases = {"r", "re"}},
+    {"park-status", 0, "N", NULL,
+     "Park the event at once, without further attempts, if the command exits with N; repeatable",
+     .set = add_park_status},
     {"in-flight", 0, "N", NULL, "Take up to N events, running or waiting here (default: as --jobs)",
      AS_NUMBER(struct exec_options, in_flight, 1, IN_FLIGHT_MAX), .aliases = {"i", "in"}},
     {"reply", 0, "NS", &reply_group,

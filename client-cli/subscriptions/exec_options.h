@@ -19,6 +19,8 @@ struct exec_options {
     uint64_t timeout_ms;     // 0: none
     bool stops_when_empty;
     bool is_standby;
+    bool parks_at[UINT8_MAX + 1]; // by exit status
+    bool has_park_status;
     enum trial trial;
     struct reply_options reply;
     char **command; // NULL at the end; NULL: not given

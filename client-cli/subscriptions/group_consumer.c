@@ -163,7 +163,7 @@ static int take_line(struct group_consumer *consumer, struct bytes bytes, int *s
     text[strcspn(text, "\r")] = '\0';
     if (ack_line_parse(text, &what, &reason) != 0) {
         cli_say("line %" PRIu64 " of standard input is not an acknowledgement (ID, up-to ID, nack "
-                "ID [DELAY] [REASON], working ID): %s",
+                "ID [DELAY] [REASON], park ID [REASON], working ID): %s",
                 consumer->input.number + 1, reason.text);
         consumer->has_bad_line = true;
         return 0;

@@ -268,6 +268,12 @@ static bool on_end(struct group_member *member, uint64_t place, const struct wei
 static void on_acked(struct group_member *member, const struct weir_acked *acked)
 {
     uint64_t missing = acked->events > acked->counted ? acked->events - acked->counted : 0;
+    if (acked->err == WEIR_ERR_UNSUPPORTED) {
+        cli_say("the event was not parked: that needs all nodes to be newer than 1.1.0, and "
+                "`weir cluster upgrade'");
+        member->refused += missing;
+        return;
+    }
     if (missing == 0 || acked->is_repeated) {
         return; // what is repeated was probably counted the first time
     }
@@ -300,6 +306,10 @@ bool group_member_notice(struct group_member *member, const struct weir_notice *
         return false;
     case WEIR_NOTICE_ACKED:
         on_acked(member, notice->acked);
+        if (notice->acked->err == WEIR_ERR_UNSUPPORTED) { // every later job would fare the same
+            *status_out = STATUS_FAILURE;
+            return true;
+        }
         return false;
     case WEIR_NOTICE_MARK:
         if (notice->mark->kind == WEIR_MARK_MOVED) {
@@ -344,6 +354,8 @@ static int acknowledge_once(struct group_member *member,
     case ACK_NOT:
         return weir_nack(weir, number, acknowledgement->id, acknowledgement->delay_ms,
                          acknowledgement->reason);
+    case ACK_PARK:
+        return weir_park(weir, number, acknowledgement->id, acknowledgement->reason);
     case ACK_WORKING:
         return weir_extend(weir, number, acknowledgement->id);
     }

@@ -66,11 +66,11 @@ bool group_member_notice(struct group_member *member, const struct weir_notice *
 
 // What is said of an event.
 struct acknowledgement {
-    enum acknowledgement_kind { ACK_ONE, ACK_UP_TO, ACK_NOT, ACK_WORKING } kind;
+    enum acknowledgement_kind { ACK_ONE, ACK_UP_TO, ACK_NOT, ACK_WORKING, ACK_PARK } kind;
     uint64_t place; // the attachment that was handed the event; 0: there is only one
     struct weir_id id;
     uint32_t delay_ms;  // ACK_NOT: until it comes again
-    const char *reason; // ACK_NOT: may be NULL
+    const char *reason; // ACK_NOT, ACK_PARK: may be NULL
 };
 
 // Says it, once there is room. The outcomes of weir_ack, weir_ack_up_to or weir_nack; those above 0

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
@@ -19,6 +20,7 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/whole_file.h"
 #include "proto/base/utf8.h"
 
@@ -391,4 +393,27 @@ void job_reason(const struct job *job, int wait_status, uint64_t timeout_ms,
                  job->line);
         utf8_clean(out);
     }
+}
+
+// Not every time that an event was handed out counts as a failure. Only the node knows whether this
+// was the last, so we say after how many it parks the event.
+void job_say_failed(const struct job *job, const char *subscription, uint32_t attempts,
+                    const char *reason)
+{
+    enum { PARKED_TEXT_SIZE = 300 }; // with the longest name
+    char id[WEIR_ID_TEXT_SIZE];
+    char limit[32] = "";
+    char parked[PARKED_TEXT_SIZE] = "";
+    weir_id_format(job->id, id);
+    if (attempts != WEIR_ATTEMPTS_FOR_EVER && job->attempt <= attempts) {
+        snprintf(limit, sizeof limit, " of %" PRIu32, attempts);
+    }
+    if (job->is_hopeless) {
+        snprintf(parked, sizeof parked, "; parking it in /$weir/parked/%s", subscription);
+    } else if (job->attempt >= attempts) {
+        snprintf(parked, sizeof parked,
+                 "; after %" PRIu32 " failed attempt%s it is parked in /$weir/parked/%s", attempts,
+                 attempts > 1 ? "s" : "", subscription);
+    }
+    cli_say("event %s, attempt %" PRIu32 "%s: %s%s", id, job->attempt, limit, reason, parked);
 }

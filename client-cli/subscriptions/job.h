@@ -33,6 +33,7 @@ struct job {
     int said_fd; // -1: closed
     bool is_timed_out;
     bool is_abandoned;       // the caller's: its failure is not the event's fault
+    bool is_hopeless;        // the caller's: its event is to be parked at once
     struct instant deadline; // when it is told to end, and then ended
 
     char line[JOB_LINE_LENGTH]; // of its standard error: the last that is not empty, cut
@@ -72,3 +73,7 @@ bool job_has_succeeded(const struct job *job, int wait_status);
 // Why it failed, for people: "exit status 1: no stock"; UTF-8.
 void job_reason(const struct job *job, int wait_status, uint64_t timeout_ms,
                 char out[JOB_REASON_LENGTH + 1]);
+
+// Reports a failed attempt on standard error. `attempts` is the limit of the subscription.
+void job_say_failed(const struct job *job, const char *subscription, uint32_t attempts,
+                    const char *reason);

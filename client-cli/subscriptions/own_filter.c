@@ -6,11 +6,13 @@
 
 #include <string.h>
 
+#include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
 #include "proto/model/namespace.h"
 
 static const char OPTION_NAMESPACE[] = "--namespace";
 static const char OPTION_ATTRIBUTE[] = "--attr";
+static const char OPTION_ANY_ATTRIBUTE[] = "--attr-any";
 
 int own_filter_init(struct own_filter *filter, const struct weir_definition *definition,
                     struct reason *reason)
@@ -18,7 +20,8 @@ int own_filter_init(struct own_filter *filter, const struct weir_definition *def
     *filter = (struct own_filter){0};
     const size_t patterns_count = definition->patterns_count;
     const size_t count = patterns_count + definition->names_count;
-    if (count > PATTERNS_MAX || definition->attributes_count > ATTRIBUTE_MATCHES_MAX) {
+    if (count > PATTERNS_MAX ||
+        definition->attributes_count + definition->any_attributes_count > ATTRIBUTE_MATCHES_MAX) {
         return reason_set(reason, ERR_LIMIT, "use at most %d patterns and %d attributes",
                           PATTERNS_MAX, ATTRIBUTE_MATCHES_MAX);
     }
@@ -33,11 +36,7 @@ int own_filter_init(struct own_filter *filter, const struct weir_definition *def
         }
         filter->globs_count++;
     }
-    for (size_t i = 0; i < definition->attributes_count; i++) {
-        const struct weir_attribute *attribute = &definition->attributes[i];
-        filter->matches[filter->matches_count++] =
-            (struct attribute_match){bytes_from(attribute->key), bytes_from(attribute->value)};
-    }
+    filter->matches_count = matches_of_definition(definition, filter->matches);
     return 0;
 }
 
@@ -63,10 +62,14 @@ const char *own_filter_check_event(const struct own_filter *filter, const struct
     if (!takes_name(filter, bytes_from(event->name))) {
         return OPTION_NAMESPACE;
     }
-    bool matches =
-        filter->matches_count == 0 || attribute_matches_all(filter->matches, filter->matches_count,
-                                                            bytes_from(event->attributes));
-    return matches ? NULL : OPTION_ATTRIBUTE;
+    const struct bytes attributes = bytes_from(event->attributes);
+    if (attribute_matches_all(filter->matches, filter->matches_count, attributes)) {
+        return NULL;
+    }
+    uint32_t any_count = attribute_matches_count_any(filter->matches, filter->matches_count);
+    return attribute_matches_all(filter->matches, filter->matches_count - any_count, attributes)
+               ? OPTION_ANY_ATTRIBUTE
+               : OPTION_ATTRIBUTE;
 }
 
 // --- Judging a subscription --------------------------------------------------------------------
@@ -133,17 +136,41 @@ static bool has_other_namespace(const struct own_filter *filter,
     return has_other;
 }
 
-bool definition_has_attribute(const struct weir_definition *subscription, struct bytes key,
-                              struct bytes value)
+// Whether the value meets the match, or another alternative for its name.
+static bool takes_value(const struct own_filter *filter, const struct attribute_match *own,
+                        struct bytes value)
 {
-    for (size_t i = 0; i < subscription->attributes_count; i++) {
-        const struct weir_attribute *attribute = &subscription->attributes[i];
-        if (bytes_equal(bytes_from(attribute->key), key) &&
-            bytes_equal(bytes_from(attribute->value), value)) {
+    for (uint32_t i = 0; own->is_any && i < filter->matches_count; i++) {
+        const struct attribute_match *other = &filter->matches[i];
+        if (other->is_any && bytes_equal(other->name, own->name) &&
+            bytes_equal(other->value, value)) {
             return true;
         }
     }
-    return false;
+    return bytes_equal(own->value, value);
+}
+
+// Whether every event of the subscription meets the match.
+static bool is_certain(const struct own_filter *filter, const struct attribute_match *own,
+                       const struct weir_definition *subscription)
+{
+    struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
+    uint32_t count = matches_of_definition(subscription, matches);
+    bool has_alternatives = false;
+    bool takes_alternatives = true;
+    for (uint32_t i = 0; i < count; i++) {
+        if (!bytes_equal(matches[i].name, own->name)) {
+            continue;
+        }
+        bool is_taken = takes_value(filter, own, matches[i].value);
+        if (matches[i].is_any) {
+            has_alternatives = true;
+            takes_alternatives &= is_taken;
+        } else if (is_taken) {
+            return true;
+        }
+    }
+    return has_alternatives && takes_alternatives;
 }
 
 const char *own_filter_check_subscription(const struct own_filter *filter,
@@ -153,9 +180,8 @@ const char *own_filter_check_subscription(const struct own_filter *filter,
         return OPTION_NAMESPACE;
     }
     for (uint32_t i = 0; i < filter->matches_count; i++) {
-        if (!definition_has_attribute(subscription, filter->matches[i].name,
-                                      filter->matches[i].value)) {
-            return OPTION_ATTRIBUTE;
+        if (!is_certain(filter, &filter->matches[i], subscription)) {
+            return filter->matches[i].is_any ? OPTION_ANY_ATTRIBUTE : OPTION_ATTRIBUTE;
         }
     }
     return NULL;

@@ -1,5 +1,5 @@
-// A consumer's own -n and --attr. An existing subscription keeps its filter, so it may have other
-// events, and these are the jobs of other workers.
+// A consumer's own -n, --attr and --attr-any. An existing subscription keeps its filter, so it may
+// have other events, and these are the jobs of other workers.
 #pragma once
 
 #include "client/weir.h"
@@ -31,6 +31,3 @@ const char *own_filter_check_event(const struct own_filter *filter, const struct
 // Returns an option that some possible event of the subscription certainly does not match, or NULL.
 const char *own_filter_check_subscription(const struct own_filter *filter,
                                           const struct weir_definition *subscription);
-
-bool definition_has_attribute(const struct weir_definition *subscription, struct bytes key,
-                              struct bytes value);

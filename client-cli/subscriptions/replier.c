@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
 #include "proto/model/glob.h"
 #include "proto/text/replies.h"
@@ -54,8 +55,10 @@ static int lack_memory(struct replier *replier)
 // Whether the subscription asks for an attribute that no reply has.
 static bool excludes_replies(const struct weir_definition *definition)
 {
-    for (size_t i = 0; i < definition->attributes_count; i++) {
-        struct bytes key = bytes_from(definition->attributes[i].key);
+    struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
+    uint32_t count = matches_of_definition(definition, matches);
+    for (uint32_t i = 0; i < count; i++) {
+        struct bytes key = matches[i].name;
         if (!bytes_equal(key, bytes_of_text(REPLIES_CORRELATION)) &&
             !bytes_equal(key, bytes_of_text(REPLIES_ERROR)) &&
             !bytes_equal(key, bytes_of_text(CONTENT_TYPE))) {

@@ -43,7 +43,8 @@ static const struct option_row rows[] = {
      AS_FLAG(struct subscription_options, is_standby)},
     {"ack", 0, "HOW", &durable_group,
      "auto: an event is acknowledged once it is printed. manual: standard input says what is done, "
-     "one per line: ID, up-to ID, nack ID [DELAY] [REASON], or working ID (default: auto)",
+     "one per line: ID, up-to ID, nack ID [DELAY] [REASON], park ID [REASON], or "
+     "working ID (default: auto)",
      AS_CHOICE(struct subscription_options, is_manual, ack_choices)},
     {"in-flight", 0, "N", &durable_group,
      "Take at most N events that are not acknowledged yet (default: 100)",

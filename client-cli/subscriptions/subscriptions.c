@@ -18,6 +18,7 @@
 #include "client-cli/subscriptions/replay_count.h"
 #include "client-cli/subscriptions/subscriptions_print.h"
 #include "client-cli/subscriptions/unpark.h"
+#include "proto/text/rate.h"
 
 enum { QUESTION_LENGTH = 512, SHOWN_AT_ONCE = 64, STATUS_WAIT_MS = 2000 };
 
@@ -43,6 +44,7 @@ struct options {
     bool is_sure;
     struct replay_options replay;
     bool is_dry_run;
+    struct weir_tuning pacing;
 };
 
 static const struct action actions[] = {
@@ -53,7 +55,7 @@ static const struct action actions[] = {
         {"create", "NAME", "create a subscription",
          "`consume --subscription' and `exec' create their subscription by themselves."},
     [ACTION_SET] = {"set", "NAME OPTION...",
-                    "change attempts, ack wait, concurrency or retry delay",
+                    "pause, resume, limit the rate, or change other options",
                     "set changes only the given options. The position, the consumers and the "
                     "attempts so far stay.",
                     .complete = COMPLETE_SUBSCRIPTION},
@@ -127,14 +129,45 @@ static void check_together(void *input, struct option_parser *parser)
     if (options->action != ACTION_LIST && !options->name) {
         option_refuse(parser, "%s: missing name of the subscription", parser->action_name);
     }
-    if (options->action == ACTION_SET && !option_given(parser, &tuning_group)) {
+    if (options->action == ACTION_SET && !option_given(parser, &tuning_group) &&
+        options->pacing.pause == 0 && options->pacing.rate_events == 0) {
         option_refuse(parser, "set: missing option: --attempts, --ack-wait, --concurrency, "
-                              "--retry-delay or --retry-delay-max");
+                              "--retry-delay, --retry-delay-max, --pause, --resume or --rate");
     }
     if (options->action == ACTION_RESET && !definition->start) {
         option_refuse(parser,
                       "reset: missing new start: --from, --from-number, --start-after or --since");
     }
+}
+
+static void choose_pause(struct options *options, enum weir_pause pause,
+                         struct option_parser *parser)
+{
+    if (options->pacing.pause != 0 && options->pacing.pause != pause) {
+        option_refuse(parser, "--pause and --resume cannot be combined");
+    }
+    options->pacing.pause = pause;
+}
+
+static void set_pause(void *input, const char *text, struct option_parser *parser)
+{
+    choose_pause(input, WEIR_PAUSE, parser);
+}
+
+static void set_resume(void *input, const char *text, struct option_parser *parser)
+{
+    choose_pause(input, WEIR_RESUME, parser);
+}
+
+static void set_rate(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    struct rate rate = {0};
+    if (!rate_parse(bytes_of_text(text), &rate)) {
+        option_refuse(parser, "--rate: '%s': " RATE_FORM_TEXT, text);
+    }
+    options->pacing.rate_events = rate.events > 0 ? rate.events : WEIR_NO_RATE;
+    options->pacing.rate_period_ms = rate.period_ms;
 }
 
 static const struct option_row rows[] = {
@@ -150,6 +183,15 @@ static const struct option_row rows[] = {
     {"limit", 'l', "N", NULL, "Put back at most N events",
      AS_NUMBER(struct options, replay.limit, 1, INT64_MAX), .actions = FOR(ACTION_REPLAY),
      .is_usual = true},
+    {"pause", 0, NULL, NULL,
+     "Deliver no more events; workers stay, and finish the jobs that they have", .set = set_pause,
+     .actions = FOR(ACTION_SET)},
+    {"resume", 0, NULL, NULL, "Deliver events again", .set = set_resume,
+     .actions = FOR(ACTION_SET)},
+    {"rate", 0, "N/PERIOD", NULL,
+     "Deliver at most N events in each period, evenly spaced, to all workers together: 100/1s, "
+     "5/m; none removes the limit",
+     .set = set_rate, .actions = FOR(ACTION_SET)},
     {0},
 };
 
@@ -174,6 +216,7 @@ static const struct syntax subscriptions_syntax = {
                  "weir subscriptions create mail -n '/orders/**' --group-key 2 --retry-delay 1s",
                  "weir subscriptions show mail -o json | jq .lag_events",
                  "weir subscriptions set mail --attempts 5 --retry-delay 10s",
+                 "weir subscriptions set mail --rate 100/1s",
                  "weir subscriptions reset mail --since 1h", "weir subscriptions retry mail",
                  "weir subscriptions retry mail 1042.1", "weir subscriptions discard mail",
                  "weir subscriptions replay mail --dry-run", "weir subscriptions delete mail"},
@@ -457,6 +500,7 @@ static int run_change(const struct cli *cli, const struct options *options)
         .request = after_options_request(&options->after),
         .format = options->format,
         .is_sure = options->is_sure,
+        .pacing = options->pacing,
     };
     return options->action == ACTION_SET ? change_run_set(cli, &change) : change_run(cli, &change);
 }

@@ -7,14 +7,33 @@
 #include <stdio.h>
 
 #include "client-cli/common/gone_notices.h"
+#include "client-cli/common/matches.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "proto/text/calendar.h"
+#include "proto/text/rate.h"
 #include "proto/text/subscription_json.h"
 
 static int seconds(struct output *output, uint64_t ms)
 {
     return output_text(output, "%" PRIu64 ".%03u s", ms / 1000, (unsigned)(ms % 1000));
+}
+
+static int print_attributes(struct output *output, const struct weir_attribute *attributes,
+                            size_t count)
+{
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        const struct weir_attribute *attribute = &attributes[i];
+        err = output_text(output, " ");
+        err = err != 0 ? err : status_append_plain(&output->buffer, attribute->key);
+        err = err != 0 ? err : output_text(output, "=");
+        err = err != 0 ? err
+              : weir_is_text(attribute->value)
+                  ? status_append_plain(&output->buffer, attribute->value)
+                  : output_text(output, "(bytes)");
+    }
+    return err;
 }
 
 // Globs, exact names and attributes, separated by blanks.
@@ -32,17 +51,16 @@ static int wanted(struct output *output, const struct weir_definition *definitio
         err = i > 0 ? output_text(output, " ") : 0;
         err = err != 0 ? err : status_append_plain(&output->buffer, weir_text(name));
     }
-    for (size_t i = 0; err == 0 && i < definition->attributes_count; i++) {
-        const struct weir_attribute *attribute = &definition->attributes[i];
-        err = output_text(output, " ");
-        err = err != 0 ? err : status_append_plain(&output->buffer, attribute->key);
-        err = err != 0 ? err : output_text(output, "=");
-        err = err != 0 ? err
-              : weir_is_text(attribute->value)
-                  ? status_append_plain(&output->buffer, attribute->value)
-                  : output_text(output, "(bytes)");
+    if (err == 0) {
+        err = print_attributes(output, definition->attributes, definition->attributes_count);
     }
-    return err;
+    if (err != 0 || definition->any_attributes_count == 0) {
+        return err;
+    }
+    err = output_text(output, ", any of");
+    return err != 0 ? err
+                    : print_attributes(output, definition->any_attributes,
+                                       definition->any_attributes_count);
 }
 
 int subscriptions_print_head(struct output *output)
@@ -66,7 +84,7 @@ int subscriptions_print_line(struct output *output, const struct weir_subscripti
         err = output_text(output, "%14s %9s %9s %9s  ", "-", "-", "-", parked);
     }
     err = err != 0 ? err : status_append_plain(&output->buffer, row->name);
-    return err != 0 ? err : output_text(output, "\n");
+    return err != 0 ? err : output_text(output, "%s\n", row->is_paused ? " (paused)" : "");
 }
 
 static int print_backoff(struct output *output, const struct weir_definition *definition)
@@ -80,6 +98,18 @@ static int print_backoff(struct output *output, const struct weir_definition *de
     err = err != 0 ? err : seconds(output, backoff.delay_ms);
     err = err != 0 ? err : output_text(output, ", doubling up to ");
     return err != 0 ? err : seconds(output, retry_backoff_max_ms(backoff));
+}
+
+static int print_pacing(struct output *output, const struct weir_subscription_row *row)
+{
+    const struct rate_text rate = rate_format((struct rate){row->rate_events, row->rate_period_ms});
+    int err = row->rate_events > 0 ? output_text(output, "\n  rate limit   %s", rate.text) : 0;
+    if (err != 0 || !row->is_paused) {
+        return err;
+    }
+    return output_text(
+        output,
+        "\n  state        paused: it delivers nothing until `weir subscriptions set --resume'");
 }
 
 static int print_key(struct output *output, const struct weir_definition *definition)
@@ -129,6 +159,7 @@ static int print_definition(struct output *output, const struct weir_subscriptio
     err = err != 0 ? err : output_text(output, "\n  ack wait     ");
     err = err != 0 ? err : seconds(output, definition->ack_wait_ms);
     err = err != 0 ? err : print_backoff(output, definition);
+    err = err != 0 ? err : print_pacing(output, row);
     if (definition->is_transient) {
         err = err != 0 ? err : output_text(output, "\n  checkpoints  none: transient");
     } else {
@@ -252,7 +283,6 @@ static void convert_definition(const struct weir_definition *from,
                                                [WEIR_KEY_ATTRIBUTE] = GROUP_KEY_ATTRIBUTE};
     *to = (struct subscription_definition){
         .entries_count = (uint32_t)(from->patterns_count + from->names_count),
-        .attributes_count = (uint32_t)from->attributes_count,
         .timestamp_min_ms = from->time_min_ms,
         .is_stable_order = from->order == WEIR_ORDER_STABLE,
         .is_transient = from->is_transient,
@@ -267,17 +297,13 @@ static void convert_definition(const struct weir_definition *from,
         .queue = from->queue,
         .backoff = {from->retry_delay_ms, from->retry_delay_max_ms},
     };
-    assert(to->entries_count <= PATTERNS_MAX && to->attributes_count <= ATTRIBUTE_MATCHES_MAX);
+    assert(to->entries_count <= PATTERNS_MAX);
     for (size_t i = 0; i < to->entries_count; i++) {
         bool is_exact = i >= from->patterns_count;
         const char *text = is_exact ? from->names[i - from->patterns_count] : from->patterns[i];
         to->entries[i] = (struct filter_entry){.text = bytes_of_text(text), .is_exact = is_exact};
     }
-    for (size_t i = 0; i < to->attributes_count; i++) {
-        to->attributes[i] =
-            (struct attribute_match){.name = bytes_from(from->attributes[i].key),
-                                     .value = bytes_from(from->attributes[i].value)};
-    }
+    to->attributes_count = matches_of_definition(from, to->attributes);
 }
 
 static void json_consumers(struct json_writer *to, const struct weir_result *result)
@@ -343,6 +369,9 @@ int subscriptions_print_json(struct output *output, const struct weir_subscripti
         .parked = row->parked,
     };
     convert_definition(row->definition, &converted.definition);
+    converted.definition.is_paused = row->is_paused;
+    converted.definition.rate_events = row->rate_events;
+    converted.definition.rate_period_ms = row->rate_period_ms;
     subscription_json_open(&to, &converted, bytes_of_text(row->cursor), true);
     if (result) {
         json_consumers(&to, result);

@@ -34,6 +34,7 @@ struct filter {
     uint64_t number_max;
     struct attribute_match *attributes;
     uint32_t attributes_count;
+    uint32_t any_count;         // of these, the last ones are alternatives
     struct rights *rights;      // its list `consume` covers all that matches; NULL: no bound
     struct buffer rights_bytes; // what it points into
     struct buffer key;
@@ -132,6 +133,9 @@ static int match_compare(const void *a, const void *b)
 {
     const struct attribute_match *left = a;
     const struct attribute_match *right = b;
+    if (left->is_any != right->is_any) {
+        return left->is_any ? 1 : -1;
+    }
     int order = bytes_compare(left->name, right->name);
     return order != 0 ? order : bytes_compare(left->value, right->value);
 }
@@ -182,10 +186,10 @@ static int key_append_time(struct buffer *key, uint64_t timestamp_ms)
     return is_left_out ? 0 : buffer_append(key, bytes_of(bytes, sizeof bytes));
 }
 
-// 'a', the lengths of name and value, and both.
+// 'a' or for an alternative 'o', the lengths of name and value, and both.
 static int key_append_match(struct buffer *key, const struct attribute_match *match)
 {
-    uint8_t head[MATCH_HEAD_LENGTH] = {'a', (uint8_t)match->name.length};
+    uint8_t head[MATCH_HEAD_LENGTH] = {match->is_any ? 'o' : 'a', (uint8_t)match->name.length};
     store_be32(head + 2, (uint32_t)match->value.length);
     int err = buffer_append(key, bytes_of(head, sizeof head));
     err = err ? err : buffer_append(key, match->name);
@@ -244,7 +248,8 @@ static int filter_set_conditions(struct filter *filter, const struct draft *draf
     if (err || count == 0) {
         return err;
     }
-    for (uint32_t i = 0; i < count; i++) {
+    uint32_t any_count = attribute_matches_count_any(draft->attributes, count);
+    for (uint32_t i = 0; i < count - any_count; i++) {
         bytes += draft->attributes[i].name.length + draft->attributes[i].value.length;
     }
     filter->is_impossible = bytes > ATTRIBUTES_BYTES_MAX;
@@ -267,8 +272,10 @@ static int filter_set_conditions(struct filter *filter, const struct draft *draf
         at -= match.name.length;
         filter->attributes[i].name = bytes_of(at, match.name.length);
         at -= MATCH_HEAD_LENGTH;
+        filter->attributes[i].is_any = match.is_any;
     }
     filter->attributes_count = count;
+    filter->any_count = any_count;
     return 0;
 }
 
@@ -444,7 +451,7 @@ const struct glob *filter_glob(const struct filter *filter, size_t i)
 
 const struct attribute_match *filter_attributes(const struct filter *filter, uint32_t *count_out)
 {
-    *count_out = filter->attributes_count;
+    *count_out = filter->attributes_count - filter->any_count;
     return filter->attributes;
 }
 

@@ -221,6 +221,12 @@ bool follower_note_decode(struct bytes tail, struct follower_note *note_out)
 void follower_row_judge(struct follower_row *row, enum follower_phase phase, struct bytes failure,
                         bool is_behind)
 {
+    if (row->is_paused) { // its jobs are meant to wait
+        row->is_failing = row->is_stalled = false;
+        row->reason = (struct bytes){0};
+        row->state = bytes_of_text("paused");
+        return;
+    }
     bool is_stuck = row->reason.length > 0;
     row->is_failing = !is_stuck && phase != FOLLOWER_SILENT && failure.length > 0;
     row->reason = row->is_failing ? failure : row->reason;

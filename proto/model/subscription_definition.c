@@ -9,11 +9,15 @@ enum {
     ENTRY_HEAD_LENGTH = 3,
     MATCH_HEAD_LENGTH = 5,
     BACKOFF_LENGTH = 8,
+    ANY_LENGTH = 2,     // a bit for each attribute that is an alternative
+    PACING_LENGTH = 12, // the pause and the rate limit
     FLAG_STABLE_ORDER = 1 << 0,
     FLAG_TRANSIENT = 1 << 1,
     FLAG_NUMBERED = 1 << 2,
     FLAG_BACKOFF = 1 << 3,
-    FLAGS_KNOWN = FLAG_STABLE_ORDER | FLAG_TRANSIENT | FLAG_NUMBERED | FLAG_BACKOFF,
+    FLAG_ANY = 1 << 4,
+    FLAG_PACING = 1 << 5,
+    FLAGS_KNOWN = (1 << 6) - 1,
     DEFAULT_ATTEMPTS = 10,
     DEFAULT_ACK_WAIT_MS = 30000,
     DEFAULT_CHECKPOINT_EVERY = 1000,
@@ -24,6 +28,7 @@ enum {
 static_assert(PATTERN_BYTES_MAX <= UINT16_MAX && NAMESPACE_BYTES_MAX <= PATTERN_BYTES_MAX,
               "a pattern's or name's length fits into two bytes");
 static_assert(ATTRIBUTE_NAME_BYTES_MAX <= UINT8_MAX, "a key's length fits into a byte");
+static_assert(ATTRIBUTE_MATCHES_MAX <= 8 * ANY_LENGTH, "each attribute has a bit");
 
 void subscription_definition_init(struct subscription_definition *definition)
 {
@@ -69,6 +74,21 @@ static bool has_sound_key(const struct subscription_definition *definition)
     return false;
 }
 
+static int check_pacing(const struct subscription_definition *definition, struct reason *reason)
+{
+    if (definition->is_paused > 1) {
+        return reason_set(reason, ERR_INVALID, "paused must be 0 or 1");
+    }
+    if ((definition->rate_events == 0) != (definition->rate_period_ms == 0) ||
+        definition->rate_events > RATE_EVENTS_MAX ||
+        definition->rate_period_ms > RATE_PERIOD_MS_MAX) {
+        return reason_set(reason, ERR_INVALID,
+                          "a rate limit must be 1 to %d events in a period of 1ms to 1d",
+                          RATE_EVENTS_MAX);
+    }
+    return 0;
+}
+
 int subscription_definition_check(const struct subscription_definition *definition,
                                   struct reason *reason)
 {
@@ -99,7 +119,7 @@ int subscription_definition_check(const struct subscription_definition *definiti
             reason, ERR_INVALID,
             "ack wait, checkpoint every, checkpoint after and queue must be at least 1");
     }
-    return 0;
+    return check_pacing(definition, reason);
 }
 
 static bool filters_equal(const struct subscription_definition *a,
@@ -112,7 +132,8 @@ static bool filters_equal(const struct subscription_definition *a,
         }
     }
     for (uint32_t i = 0; i < a->attributes_count; i++) {
-        if (!bytes_equal(a->attributes[i].name, b->attributes[i].name) ||
+        if (a->attributes[i].is_any != b->attributes[i].is_any ||
+            !bytes_equal(a->attributes[i].name, b->attributes[i].name) ||
             !bytes_equal(a->attributes[i].value, b->attributes[i].value)) {
             return false;
         }
@@ -136,7 +157,33 @@ bool subscription_definition_equal(const struct subscription_definition *a,
            retry_backoff_max_ms(a->backoff) == retry_backoff_max_ms(b->backoff);
 }
 
+void subscription_definition_hide_queue(struct subscription_definition *definition)
+{
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < definition->attributes_count; i++) {
+        if (!definition->attributes[i].is_any) {
+            definition->attributes[kept++] = definition->attributes[i];
+        }
+    }
+    definition->attributes_count = kept;
+    definition->is_paused = definition->rate_events = definition->rate_period_ms = 0;
+}
+
 // --- Bytes -------------------------------------------------------------------------------------
+
+static uint16_t any_bits(const struct subscription_definition *definition)
+{
+    unsigned bits = 0;
+    for (uint32_t i = 0; i < definition->attributes_count; i++) {
+        bits |= (unsigned)definition->attributes[i].is_any << i;
+    }
+    return (uint16_t)bits;
+}
+
+static bool has_pacing(const struct subscription_definition *definition)
+{
+    return definition->is_paused != 0 || definition->rate_events != 0;
+}
 
 static size_t encoded_length(const struct subscription_definition *definition)
 {
@@ -148,7 +195,9 @@ static size_t encoded_length(const struct subscription_definition *definition)
         const struct attribute_match *match = &definition->attributes[i];
         length += MATCH_HEAD_LENGTH + match->name.length + match->value.length;
     }
-    return length + (retry_backoff_is_set(definition->backoff) ? BACKOFF_LENGTH : 0U);
+    return length + (any_bits(definition) != 0 ? ANY_LENGTH : 0U) +
+           (retry_backoff_is_set(definition->backoff) ? BACKOFF_LENGTH : 0U) +
+           (has_pacing(definition) ? PACING_LENGTH : 0U);
 }
 
 static void store_fixed(uint8_t *at, const struct subscription_definition *definition)
@@ -156,7 +205,9 @@ static void store_fixed(uint8_t *at, const struct subscription_definition *defin
     unsigned flags = (definition->is_stable_order ? FLAG_STABLE_ORDER : 0U) |
                      (definition->is_transient ? FLAG_TRANSIENT : 0U) |
                      (definition->is_numbered ? FLAG_NUMBERED : 0U) |
-                     (retry_backoff_is_set(definition->backoff) ? FLAG_BACKOFF : 0U);
+                     (retry_backoff_is_set(definition->backoff) ? FLAG_BACKOFF : 0U) |
+                     (any_bits(definition) != 0 ? FLAG_ANY : 0U) |
+                     (has_pacing(definition) ? FLAG_PACING : 0U);
     store_be16(at, (uint16_t)flags);
     at[2] = (uint8_t)definition->key;
     at[3] = (uint8_t)definition->key_components;
@@ -178,6 +229,25 @@ static uint8_t *store_text(uint8_t *at, struct bytes text)
         memcpy(at, text.data, text.length);
     }
     return at + text.length;
+}
+
+// The parts that are there only if a flag says so.
+static void store_flagged(uint8_t *at, const struct subscription_definition *definition)
+{
+    if (any_bits(definition) != 0) {
+        store_be16(at, any_bits(definition));
+        at += ANY_LENGTH;
+    }
+    if (retry_backoff_is_set(definition->backoff)) {
+        store_be32(at, definition->backoff.delay_ms);
+        store_be32(at + 4, definition->backoff.max_ms);
+        at += BACKOFF_LENGTH;
+    }
+    if (has_pacing(definition)) {
+        store_be32(at, definition->is_paused);
+        store_be32(at + 4, definition->rate_events);
+        store_be32(at + 8, definition->rate_period_ms);
+    }
 }
 
 int subscription_definition_encode(const struct subscription_definition *definition,
@@ -204,10 +274,7 @@ int subscription_definition_encode(const struct subscription_definition *definit
         store_be32(at + 1, (uint32_t)match->value.length);
         at = store_text(store_text(at + MATCH_HEAD_LENGTH, match->name), match->value);
     }
-    if (retry_backoff_is_set(definition->backoff)) {
-        store_be32(at, definition->backoff.delay_ms);
-        store_be32(at + 4, definition->backoff.max_ms);
-    }
+    store_flagged(at, definition);
     out->length += length;
     return 0;
 }
@@ -285,6 +352,39 @@ static bool take_backoff(struct bytes *rest, struct retry_backoff *backoff)
     return retry_backoff_is_set(*backoff);
 }
 
+static bool take_any(struct bytes *rest, struct subscription_definition *definition)
+{
+    struct bytes taken;
+    if (!take(rest, ANY_LENGTH, &taken)) {
+        return false;
+    }
+    unsigned bits = load_be16(taken.data);
+    for (uint32_t i = 0; i < definition->attributes_count; i++) {
+        definition->attributes[i].is_any = bits >> i & 1;
+    }
+    return bits != 0 && bits == any_bits(definition);
+}
+
+static bool take_pacing(struct bytes *rest, struct subscription_definition *definition)
+{
+    struct bytes taken;
+    if (!take(rest, PACING_LENGTH, &taken)) {
+        return false;
+    }
+    definition->is_paused = load_be32(taken.data);
+    definition->rate_events = load_be32(taken.data + 4);
+    definition->rate_period_ms = load_be32(taken.data + 8);
+    return has_pacing(definition);
+}
+
+static bool take_flagged(struct bytes *rest, uint16_t flags,
+                         struct subscription_definition *definition)
+{
+    return (!(flags & FLAG_ANY) || take_any(rest, definition)) &&
+           (!(flags & FLAG_BACKOFF) || take_backoff(rest, &definition->backoff)) &&
+           (!(flags & FLAG_PACING) || take_pacing(rest, definition));
+}
+
 int subscription_definition_decode(struct bytes *rest,
                                    struct subscription_definition *definition_out)
 {
@@ -293,7 +393,7 @@ int subscription_definition_decode(struct bytes *rest,
     if (!take_fixed(&left, &definition) || definition.entries_count > PATTERNS_MAX ||
         definition.attributes_count > ATTRIBUTE_MATCHES_MAX || !take_entries(&left, &definition) ||
         !take_attributes(&left, &definition) ||
-        ((load_be16(rest->data) & FLAG_BACKOFF) && !take_backoff(&left, &definition.backoff)) ||
+        !take_flagged(&left, load_be16(rest->data), &definition) ||
         subscription_definition_check(&definition, NULL) != 0) {
         return ERR_INVALID;
     }

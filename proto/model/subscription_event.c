@@ -35,11 +35,13 @@ static int append_extension(const struct subscription_event *event, struct buffe
 }
 
 // The backoff is kept out of the definition, so that version 1.0.0 still sees the subscription.
+// The pause and the rate limit are only in tunings.
 static int append_made(const struct subscription_event *event, struct buffer *out)
 {
     struct subscription_definition definition = event->definition;
     bool is_extended = retry_backoff_is_set(definition.backoff) || !event_id_is_none(event->origin);
     definition.backoff = (struct retry_backoff){0};
+    definition.is_paused = definition.rate_events = definition.rate_period_ms = 0;
     int err = subscription_definition_encode(&definition, out);
     err = err ? err : append_field(event->start, out);
     if (err == 0 && (is_extended || event->accounted.length > 0)) {
@@ -50,9 +52,11 @@ static int append_made(const struct subscription_event *event, struct buffer *ou
 
 static int append_tuning(const struct tuning *tuning, struct buffer *out)
 {
-    uint8_t encoded[TUNING_LENGTH];
+    uint8_t encoded[TUNING_LENGTH + TUNING_MORE_LENGTH];
     tuning_encode(tuning, encoded);
-    return buffer_append(out, bytes_of(encoded, sizeof encoded));
+    tuning_encode_more(tuning, encoded + TUNING_LENGTH);
+    return buffer_append(
+        out, bytes_of(encoded, tuning_has_more(tuning) ? sizeof encoded : TUNING_LENGTH));
 }
 
 static int append_checkpoint(const struct subscription_event *event, struct buffer *out)
@@ -151,21 +155,34 @@ static bool take_position(struct bytes *rest, struct bytes *position_out)
     return true;
 }
 
+static bool take_tuning(struct bytes encoded, struct tuning *tuning)
+{
+    if (encoded.length < TUNING_LENGTH) {
+        return false;
+    }
+    *tuning = tuning_decode(encoded.data);
+    if (tuning_has_more(tuning)) {
+        if (encoded.length < TUNING_LENGTH + TUNING_MORE_LENGTH) {
+            return false;
+        }
+        tuning_decode_more(tuning, encoded.data + TUNING_LENGTH);
+    }
+    return tuning_check(tuning, NULL) == 0;
+}
+
 static bool take_content(struct bytes *rest, struct subscription_event *event)
 {
     switch (event->kind) {
     case SUBSCRIPTION_CREATED:
     case SUBSCRIPTION_RESET:
         return subscription_definition_decode(rest, &event->definition) == 0 &&
-               !retry_backoff_is_set(event->definition.backoff) && take_start(rest, event);
+               !retry_backoff_is_set(event->definition.backoff) &&
+               event->definition.is_paused == 0 && event->definition.rate_events == 0 &&
+               take_start(rest, event);
     case SUBSCRIPTION_CHECKPOINT:
         return take_generation(rest, &event->generation) && take_position(rest, &event->position);
     case SUBSCRIPTION_TUNED:
-        if (rest->length < TUNING_LENGTH) {
-            return false;
-        }
-        event->tuning = tuning_decode(rest->data);
-        return tuning_check(&event->tuning, NULL) == 0;
+        return take_tuning(*rest, &event->tuning);
     case SUBSCRIPTION_DELETED:
         return true;
     }

@@ -301,12 +301,14 @@ static struct event_id origin_of(const struct subscription_event *made)
     return event_id_is_none(made->origin) ? made->id : made->origin;
 }
 
-// A Redis group takes no tuning, not even a late one for an earlier subscription of its name.
+// A Redis group takes only a pause and a rate limit, even from a late tuning for an earlier
+// subscription of its name.
 static struct tuning tuning_for(const struct subscription_fold *fold,
                                 const struct subscription_event *made, struct event_id by)
 {
     struct tuning tuning = {0};
-    for (unsigned i = 0; i < TUNING_OPTIONS && !made->definition.is_numbered; i++) {
+    for (unsigned i = made->definition.is_numbered ? TUNING_FIRST_OPTIONS : 0; i < TUNING_OPTIONS;
+         i++) {
         if (is_above(fold->tuned_by[i], origin_of(made)) &&
             (event_id_is_none(by) || event_id_compare(by, fold->tuned_by[i]) == 0)) {
             tuning_set(&tuning, i, fold->tuning.values[i]);

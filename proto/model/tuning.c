@@ -1,4 +1,5 @@
-// No option limits another, so any mix of valid tunings gives a valid definition.
+// Only the two options of a rate depend on each other, and they are given together. So any mix
+// of valid tunings gives a valid definition.
 
 #include "proto/model/tuning.h"
 
@@ -38,7 +39,10 @@ int tuning_check(const struct tuning *tuning, struct reason *reason)
     if (tuning->given == 0 || tuning->given > TUNING_ALL) {
         return reason_set(reason, ERR_INVALID,
                           "name the options to change: attempts, ack-wait, concurrency, "
-                          "retry-delay or retry-delay-max");
+                          "retry-delay, retry-delay-max, paused or rate");
+    }
+    if (tuning_has(tuning, TUNING_RATE_EVENTS) != tuning_has(tuning, TUNING_RATE_PERIOD)) {
+        return reason_set(reason, ERR_INVALID, "a rate limit needs both its events and its period");
     }
     struct subscription_definition definition;
     subscription_definition_init(&definition);

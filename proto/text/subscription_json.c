@@ -6,6 +6,7 @@
 
 #include "proto/model/namespace.h"
 #include "proto/text/calendar.h"
+#include "proto/text/rate.h"
 
 static const char *truth_text(bool value)
 {
@@ -38,12 +39,18 @@ static void write_entries(struct json_writer *to, const struct subscription_defi
     json_write(to, "]");
 }
 
-static void write_matches(struct json_writer *to, const struct subscription_definition *definition)
+static void write_matches(struct json_writer *to, const struct subscription_definition *definition,
+                          bool is_any)
 {
-    json_write(to, ",\"attributes\":[");
+    const char *start = "{\"key\":";
+    json_write(to, is_any ? ",\"any_attributes\":[" : ",\"attributes\":[");
     for (uint32_t i = 0; i < definition->attributes_count; i++) {
         const struct attribute_match *match = &definition->attributes[i];
-        json_write_field(to, i > 0 ? ",{\"key\":" : "{\"key\":", match->name);
+        if (match->is_any != is_any) {
+            continue;
+        }
+        json_write_field(to, start, match->name);
+        start = ",{\"key\":";
         if (utf8_is_valid(match->value)) {
             json_write_field(to, ",\"value\":", match->value);
         } else {
@@ -75,7 +82,8 @@ static void write_definition(struct json_writer *to,
 {
     write_entries(to, definition, false);
     write_entries(to, definition, true);
-    write_matches(to, definition);
+    write_matches(to, definition, false);
+    write_matches(to, definition, true);
     if (definition->timestamp_min_ms > 0) {
         char time[TIMESTAMP_TEXT_LENGTH + 1];
         timestamp_format(definition->timestamp_min_ms, time);
@@ -94,6 +102,14 @@ static void write_definition(struct json_writer *to,
     json_write_format(to, ",\"transient\":%s", truth_text(definition->is_transient));
     json_write_format(to, ",\"retry_delay_ms\":%" PRIu32 ",\"retry_delay_max_ms\":%" PRIu32,
                       definition->backoff.delay_ms, retry_backoff_max_ms(definition->backoff));
+    json_write_format(to, ",\"paused\":%s,\"rate\":", truth_text(definition->is_paused));
+    if (definition->rate_events > 0) {
+        const struct rate_text rate =
+            rate_format((struct rate){definition->rate_events, definition->rate_period_ms});
+        json_write_string(to, bytes_of_text(rate.text));
+    } else {
+        json_write(to, "null");
+    }
 }
 
 static void write_number(struct json_writer *to, const char *key, uint64_t number, bool is_known)

@@ -43,7 +43,11 @@ enum subscribe_option {
 };
 
 // The kind of a NACK that parks. Older nodes would skip a further element, and deliver again.
-enum { WIRE_KIND_PARK = 32 };
+// The kinds from 32 to 127 are taken by peers and by replies.
+enum { WIRE_KIND_PARK = 128 };
+
+// The `which` of a TUNE with a pause or a rate, so that older nodes answer UNSUPPORTED.
+enum { WIRE_TUNE_MORE = 8 };
 
 enum entry_kind {
     ENTRY_PATTERN = 0,

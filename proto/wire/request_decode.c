@@ -522,7 +522,7 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     envelope_unpack_after(unpack, &subscriptions->after);
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
     uint64_t mode = which / CHANGE_MODE_FACTOR;
-    which %= CHANGE_MODE_FACTOR;
+    which = which == WIRE_TUNE_MORE ? SUBSCRIPTIONS_TUNE : which % CHANGE_MODE_FACTOR;
     bool has_modes = which >= SUBSCRIPTIONS_CREATE && which <= SUBSCRIPTIONS_DELETE;
     if (which > SUBSCRIPTIONS_TUNE || mode > (has_modes ? CHANGE_HARMLESS : CHANGE_PLAIN)) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");

@@ -468,7 +468,9 @@ static void pack_subscriptions(struct pack *pack, const struct request *request,
     bool has_rights = after_rights > 0 || subscriptions->rights.length > 0;
     pack_envelope(pack, request, out, has_rights + after_rights);
     pack_after(pack, &subscriptions->after);
-    pack_uint(pack, subscriptions->mode * CHANGE_MODE_FACTOR + subscriptions->which);
+    pack_uint(pack, is_tuning && after_rights > 1
+                        ? WIRE_TUNE_MORE
+                        : subscriptions->mode * CHANGE_MODE_FACTOR + subscriptions->which);
     pack_text(pack, subscriptions->name);
     pack_text(pack, subscriptions->after_name);
     for (int pass = 0; pass < 2; pass++) {

@@ -2,6 +2,9 @@
 // understand only in part. Their encodings make such a member keep more events, allow less and use
 // the earlier options, so the gate is not needed for safety. It tells the administrator, who would
 // otherwise see the members behave differently.
+//
+// The features of queues are different: an older coordinator would deliver events that it must not.
+// They need format 4, which keeps such a node out of the cluster.
 
 #include "proto/model/rights.h"
 #include "server/cluster/cluster_state.h"
@@ -48,9 +51,40 @@ static struct gated_feature feature_of(const struct cluster *cluster, const stru
     return (struct gated_feature){0};
 }
 
+static bool has_alternatives(const struct subscription_definition *definition)
+{
+    return attribute_matches_count_any(definition->attributes, definition->attributes_count) > 0;
+}
+
+// Returns NULL if the request uses none. The session itself refuses a NACK that parks.
+static const char *queue_feature_of(const struct request *request)
+{
+    const struct request_subscriptions *about = &request->subscriptions;
+    bool is_about = request->kind == REQUEST_SUBSCRIPTIONS;
+    if (request->kind == REQUEST_SETTLE && request->settle.which == SETTLE_PARK) {
+        return "parking at once";
+    }
+    if (is_about && about->which == SUBSCRIPTIONS_TUNE && tuning_has_more(&about->tuning)) {
+        return "a pause or a rate limit";
+    }
+    if ((is_about && has_alternatives(&about->definition)) ||
+        (request->kind == REQUEST_ATTACH && has_alternatives(&request->attach.definition))) {
+        return "\"any of\" in a subscription";
+    }
+    return NULL;
+}
+
 bool version_gate_refuses(const struct cluster *cluster, const struct request *request,
                           struct reason *why)
 {
+    const char *queue_feature = queue_feature_of(request);
+    if (queue_feature && atomic_load(&cluster->node->view.format) < FORMAT_TIMERS) {
+        reason_set(why, 0,
+                   "nothing was changed: %s needs format 4; upgrade all members, and run `weir "
+                   "cluster upgrade`",
+                   queue_feature);
+        return true;
+    }
     const struct gated_feature feature = feature_of(cluster, request);
     if (!feature.name) {
         return false;

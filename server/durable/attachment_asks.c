@@ -69,7 +69,7 @@ static int append_row(const struct attachments *attachments, const struct group_
         .lag_events = row->open,
         .voids = row->voids,
         .void_last = row->void_last,
-        .flags = row->tuned << SUBSCRIPTION_ROW_TUNED_SHIFT,
+        .flags = (row->tuned & TUNING_FIRST) << SUBSCRIPTION_ROW_TUNED_SHIFT,
     };
     out.flags |= row->is_delayed_known ? SUBSCRIPTION_ROW_DELAYED_KNOWN : 0U;
     out.delayed = row->delayed;
@@ -122,6 +122,9 @@ static void look_up(struct attachments *attachments, struct call *call)
         }
         bool is_hidden = err == 0 && check_rights(attachments, row.name, request->rights,
                                                   &row.definition, &denial);
+        if (!request->shows_queue) {
+            subscription_definition_hide_queue(&row.definition);
+        }
         if (is_hidden && !is_list) {
             err = ERR_DENIED;
         } else if (!is_hidden) {

@@ -199,11 +199,12 @@ enum wire_error check_tuning(const struct attachments *attachments, struct bytes
         return 0; // the later lookup reports that
     }
     bool is_redis = durable_is_numbered(durable_find(attachments->groups, name));
-    if (!is_redis && !is_bookmark(attachments, name)) {
+    if (is_redis ? (tuning->given & TUNING_FIRST) == 0 : !is_bookmark(attachments, name)) {
         return 0;
     }
     reason_set(reason, 0, "nothing was changed: these options do not apply to %s",
-               is_redis ? "a Redis group, whose workers retry with XAUTOCLAIM"
+               is_redis ? "a Redis group, whose workers retry with XAUTOCLAIM; it can only be "
+                          "paused or get a rate limit"
                         : "the bookmark of a link or another follower, which has no workers");
     return WIRE_INVALID_ARGUMENT;
 }

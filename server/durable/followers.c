@@ -282,6 +282,8 @@ void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t
     row->reason = (struct bytes){0};
     row->heard_ago_ms = FOLLOWER_UNKNOWN;
     row->consumers = durable->hosting ? durable->hosting->recipients_count : 0;
+    const struct tuning tuning = subscription_fold_tuning(durable->fold, (struct event_id){0});
+    row->is_paused = tuning.values[TUNING_PAUSED] != 0;
     row->report_every_ms = (uint32_t)(timeout_ms_of(durable) / REPORTS_PER_TIMEOUT);
     uint64_t wait_ms = longest_wait_ms(durable, row->lag_ms, ready_ms);
     bool is_behind = wait_ms > FOLLOWER_BEHIND_MS && wait_ms > note.behind_ms;

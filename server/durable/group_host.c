@@ -104,7 +104,8 @@ static int make_group(struct hosting *hosting)
     int err = subscription_fold_position(fold, &done);
     err = err ? err : take_definition(hosting, &definition);
     if (err == 0) {
-        struct group_config config = {.definition = &definition, .done = &done};
+        struct group_config config = {
+            .definition = &definition, .done = &done, .paced_at = hosting->durable->paced_at};
         err = group_new(&config, &group);
     }
     position_deinit(&done);
@@ -171,6 +172,7 @@ static void stop_group(struct hosting *hosting)
         hosting->durable->metrics.acked += counts.acked;
         hosting->durable->metrics.redelivered += counts.redelivered;
         hosting->durable->metrics.parked += counts.parked;
+        hosting->durable->paced_at = group_paced_at(hosting->group);
     }
     group_free(hosting->group);
     hosting->group = NULL;
@@ -570,6 +572,9 @@ int groups_ack(struct recipient *recipient, const struct request *request, struc
             result = group_ack(group, id, &range, now, &count);
         } else if (request->kind == REQUEST_EXTEND) {
             result = group_extend(group, id, &range, now, &count);
+        } else if (request->nack.parks) {
+            result = group_give_up(group, id, &range, request->nack.reason, now);
+            count = result == GROUP_ACKED;
         } else {
             result = group_nack(group, id, &range, duration_ms(request->nack.delay_ms),
                                 request->nack.reason, now);

@@ -133,9 +133,13 @@ static int nack_range(const struct lease_job *job, const struct holder *holder,
                       const struct done_range *range)
 {
     const struct request_settle *request = &job->call->request.settle;
+    struct group *group = job->hosting->group;
+    const struct instant now = job->hosting->groups->service->now;
     enum group_ack_result result =
-        group_nack(job->hosting->group, id_of(holder), range, duration_ms(request->delay_ms),
-                   request->reason, job->hosting->groups->service->now);
+        request->which == SETTLE_PARK
+            ? group_give_up(group, id_of(holder), range, request->reason, now)
+            : group_nack(group, id_of(holder), range, duration_ms(request->delay_ms),
+                         request->reason, now);
     return result == GROUP_NO_MEMORY ? ERR_MEMORY : LEASE_SETTLED;
 }
 
@@ -187,7 +191,7 @@ static int settle_range(const struct lease_job *job, uint64_t number, struct don
     if (state != GROUP_LEASE_HELD) {
         return LEASE_ENDED;
     }
-    if (which == SETTLE_NACK) {
+    if (which == SETTLE_NACK || which == SETTLE_PARK) {
         return nack_range(job, holder, range);
     }
     // A RETURN with a reason comes from the worker itself, which knows the events that it gives up.

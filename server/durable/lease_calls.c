@@ -682,9 +682,12 @@ static int copy_row(struct call *call, const struct attachments *attachments, st
     }
     const struct tuning tuning = subscription_fold_tuning(durable->fold, (struct event_id){0});
     tuning_apply(&tuning, &row.definition);
-    row.flags |= tuning.given << SUBSCRIPTION_ROW_TUNED_SHIFT;
+    row.flags |= (tuning.given & TUNING_FIRST) << SUBSCRIPTION_ROW_TUNED_SHIFT;
     if (!request->shows_backoff) {
         row.definition.backoff = (struct retry_backoff){0};
+    }
+    if (!request->shows_queue) {
+        subscription_definition_hide_queue(&row.definition);
     }
     return subscription_row_append(&call->rows, &row);
 }

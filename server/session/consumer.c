@@ -419,6 +419,13 @@ void consumer_ack(struct session *session, const struct request *request)
             (unsigned long long)id);
         return;
     }
+    if (request->kind == REQUEST_NACK && request->nack.parks &&
+        atomic_load(&session->service->node->view.format) < FORMAT_TIMERS) {
+        session_answer_error(session, request->id, WIRE_NEEDS_UPGRADE,
+                             "parking at once needs format 4; upgrade all members, and run `weir "
+                             "cluster upgrade`");
+        return;
+    }
     struct call *call = call_from(request);
     if (!call) {
         ask_answer_no_memory(session, request->id);

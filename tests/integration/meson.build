@@ -254,6 +254,7 @@ integration_tests = {
     'group_kills': 240,
     'groups_cluster': 240,
     'queue_restarts': 180,
+    'queues': 180,
     'resets': 180,
     'retry': 240,
     'subscriptions': 60,

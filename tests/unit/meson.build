@@ -502,6 +502,7 @@ unit_tests += {
       'group_acks',
       'group_attempts',
       'group_leases',
+      'group_pace',
       'group_pending',
       'group_model',
       'group_position',

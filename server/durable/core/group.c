@@ -26,6 +26,7 @@ static void configure(struct group *group, const struct subscription_definition 
     group->ack_wait = duration_ms(definition->ack_wait_ms);
     group->backoff = definition->backoff;
     group->checkpoint_after = duration_ms(definition->checkpoint_after_ms);
+    pace_configure(&group->pace, definition);
 }
 
 static int set_done(struct group *group, const struct position *done)
@@ -46,6 +47,7 @@ int group_new(const struct group_config *config, struct group **group_out)
         return ERR_MEMORY;
     }
     configure(group, config->definition);
+    group->pace.last_at = config->paced_at;
     pool_init(&group->segments_pool, sizeof(struct segment));
     pool_init(&group->lanes_pool, sizeof(struct lane));
     lane_init(&group->plain);
@@ -709,8 +711,9 @@ static struct consumer *choose(struct group *group, struct instant now, struct l
     return consumer;
 }
 
-// Hands out the next piece. False: there is nobody, or nothing.
-static bool deliver(struct group *group, struct instant now, struct group_action *action_out)
+// Hands out the next piece, of at most `room` events. False: there is nobody, or nothing.
+static bool deliver(struct group *group, uint64_t room, struct instant now,
+                    struct group_action *action_out)
 {
     struct lane *lane;
     struct consumer *consumer = choose(group, now, &lane);
@@ -720,6 +723,7 @@ static bool deliver(struct group *group, struct instant now, struct group_action
     struct segment *segment = lane_head(group, lane);
     bool is_single = segment->is_suspect || consumer->is_silent;
     uint64_t count = is_single ? 1 : piece(group, consumer, segment);
+    count = count < room ? count : room;
     if (count < segment->count && !due_divide(group, segment, count, now)) {
         return false;
     }
@@ -733,6 +737,7 @@ static bool deliver(struct group *group, struct instant now, struct group_action
     segment_hand_out(group, segment, consumer, now);
     client_was_given(group, consumer, is_alone ? segment : NULL, now);
     group->counts.delivered += segment->count;
+    pace_spend(&group->pace, segment->count, now);
     group->counts.redelivered += segment->attempts > 1 ? segment->count : 0;
     lane = segment->lane;
     if (lane->ready_in) { // others first
@@ -760,29 +765,13 @@ bool group_next_action(struct group *group, struct instant now, struct group_act
         *action_out = (struct group_action){.kind = GROUP_CHECKPOINT};
         return true;
     }
-    bool delivers = !group->is_paused && !group_is_holding_back(group) &&
-                    !group_awaits_previous_consumer(group);
+    uint64_t room = pace_room(group, now);
     bool is_found =
-        due_park(group, now, action_out) || (delivers && deliver(group, now, action_out));
+        due_park(group, now, action_out) || (room > 0 && deliver(group, room, now, action_out));
     if (!is_found && group->is_short && instant_reached(group->divide_after, now)) {
         group->is_short = false; // nothing is to be divided any more
     }
     return is_found;
-}
-
-void group_pause(struct group *group, bool is_paused)
-{
-    group->is_paused = is_paused;
-}
-
-void group_hold_back(struct group *group, struct instant until)
-{
-    group->held_until = until;
-}
-
-bool group_is_holding_back(const struct group *group)
-{
-    return group->held_until.ns != INSTANT_NEVER.ns;
 }
 
 const struct version_vector *group_read(const struct group *group)

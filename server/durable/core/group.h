@@ -20,6 +20,7 @@ typedef uint64_t consumer_id; // the driver's; never 0
 struct group_config {
     const struct subscription_definition *definition; // copied, as far as it concerns the group
     const struct position *done;                      // copied: what is not to be handed out
+    struct instant paced_at; // group_paced_at of an earlier group of the subscription, or zero
 };
 
 int group_new(const struct group_config *config, struct group **group_out) MUST_CHECK;
@@ -30,6 +31,9 @@ void group_free(struct group *group);
 // because the present ones time their extensions by the old value.
 void group_tune(struct group *group, const struct subscription_definition *definition,
                 struct instant now);
+
+// Returns how far the rate limit is used up, so that a reopened group does not start afresh.
+struct instant group_paced_at(const struct group *group);
 
 // A group keeps the memory of finished events for later ones, until group_shrink frees it.
 bool group_can_shrink(const struct group *group);
@@ -171,6 +175,11 @@ enum group_ack_result group_ack_up_to(struct group *group, consumer_id id, struc
 enum group_ack_result group_nack(struct group *group, consumer_id id,
                                  const struct done_range *range, struct duration delay,
                                  struct bytes reason, struct instant now);
+
+// The same, but the events are parked at once, whatever attempts they have left.
+enum group_ack_result group_give_up(struct group *group, consumer_id id,
+                                    const struct done_range *range, struct bytes reason,
+                                    struct instant now);
 
 // This consumer works on these events: those in flight there have the whole ack wait again. What
 // waits, or is to come again, and was handed to nobody else meanwhile, is in flight there from now

@@ -179,9 +179,9 @@ static struct duration nack_pause(const struct group *group, const struct segmen
     return delay.ns == duration_ms(NACK_AT_ONCE_MS).ns ? duration_ms(0) : delay;
 }
 
-enum group_ack_result group_nack(struct group *group, consumer_id id,
-                                 const struct done_range *range, struct duration delay,
-                                 struct bytes text, struct instant now)
+static enum group_ack_result refuse(struct group *group, consumer_id id,
+                                    const struct done_range *range, struct duration delay,
+                                    bool is_hopeless, struct bytes text, struct instant now)
 {
     struct consumer *consumer = consumer_find(group, id);
     uint64_t at;
@@ -218,6 +218,7 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
                 .ended = ENDED_REFUSED,
                 .is_failure = !IS_PLANTED(PLANTED_REFUSAL_FREE),
                 .is_backoff = delay.ns == 0,
+                .is_hopeless = is_hopeless,
                 .reason = reason,
                 .due = instant_add(now, nack_pause(group, segment, delay)),
             };
@@ -230,6 +231,20 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
     }
     reason_unref(reason);
     return result;
+}
+
+enum group_ack_result group_nack(struct group *group, consumer_id id,
+                                 const struct done_range *range, struct duration delay,
+                                 struct bytes reason, struct instant now)
+{
+    return refuse(group, id, range, delay, false, reason, now);
+}
+
+enum group_ack_result group_give_up(struct group *group, consumer_id id,
+                                    const struct done_range *range, struct bytes reason,
+                                    struct instant now)
+{
+    return refuse(group, id, range, duration_ms(0), true, reason, now);
 }
 
 static void wait_again(struct group *group, struct segment *segment, struct instant now)

@@ -233,9 +233,7 @@ struct instant group_deadline(const struct group *group)
     struct instant due = instant_earlier(checkpoint_due(group), group->held_until);
     const struct segment *silent = in_flight_first(group);
     const struct segment *delayed = delayed_first(group);
-    if (!group->is_paused && !group_awaits_previous_consumer(group)) {
-        due = instant_earlier(due, consumers_deadline(group));
-    }
+    due = instant_earlier(due, pace_deadline(group));
     if (silent && !group->is_paused) {
         due = group->is_in_flight_unsorted ? BEFORE_ALL : instant_earlier(due, silent->due);
     }

@@ -409,13 +409,16 @@ void segment_again(struct group *group, struct segment *segment, const struct en
         !instant_reached(ending->due, now)) {
         segment_note_change(group, segment, now);
     }
-    bool is_refused_last = ending->ended == ENDED_REFUSED && is_to_park(group, segment);
+    bool is_refused_last =
+        ending->ended == ENDED_REFUSED && (ending->is_hopeless || is_to_park(group, segment));
     bool is_postponed = ending->ended == ENDED_REFUSED && !ending->is_backoff && !ending->reason &&
                         segment->failures == 1 && !is_refused_last;
     if (ending->is_failure && !is_postponed) {
         failures_add(group, segment, now);
     }
-    if (is_refused_last || instant_reached(ending->due, now)) {
+    if (is_refused_last) {
+        segment_park(group, segment);
+    } else if (instant_reached(ending->due, now)) {
         segment_return(group, segment);
     } else {
         segment_delay(group, segment,

@@ -4,7 +4,7 @@
 // done, by id; group_keys.c: lanes, in which order is kept; group_clients.c: which consumers fail
 // together; group_acks.c: what consumers say; group_due.c: what time brings; group_position.c: what
 // is done; group_leases.c: holders; group_pending.c: events by time and number;
-// group_records.c: what the next coordinator inherits.
+// group_records.c: what the next coordinator inherits; group_pace.c: when it may deliver.
 #pragma once
 
 #include <assert.h>
@@ -76,6 +76,7 @@ struct ending {
     bool is_failure;             // it counts
     bool is_backoff;             // the group chose `due`, not the consumer
     bool is_suspect;             // they come again alone
+    bool is_hopeless;            // they are parked at once
     bool had_failed;             // the end before this one counts, and can still be taken back
     struct group_reason *reason; // a reference that is taken over; NULL: none
     struct instant due;          // they come again then
@@ -189,6 +190,15 @@ struct consumer {
     bool is_able;            // is counted in group.able_count
 };
 
+// The pause and the rate limit of the subscription.
+struct pace {
+    bool is_stopped;          // the subscription is paused; group.is_paused is the hand-over's
+    bool is_throttled;        // the limit allowed no event when the group last looked
+    struct duration interval; // between two events; 0: no limit
+    struct duration slack;    // a late delivery may catch up so much
+    struct instant last_at;   // the time that the last event has used up; zero: there was none
+};
+
 struct group {
     // what is wanted
     bool has_key;
@@ -199,6 +209,7 @@ struct group {
     struct duration ack_wait;
     struct retry_backoff backoff;
     struct duration checkpoint_after;
+    struct pace pace;
 
     struct version_vector cursor; // the reader's: what is covered and in no segment is done
     struct tree segments;
@@ -486,6 +497,16 @@ void due_look(struct group *group, struct instant now);
 bool due_park(struct group *group, struct instant now, struct group_action *action_out);
 bool due_checkpoint(struct group *group, struct instant now);
 void due_flush(struct group *group); // a checkpoint soon, if there is anything to say
+
+// --- group_pace.c ------------------------------------------------------------------------------
+
+void pace_configure(struct pace *pace, const struct subscription_definition *definition);
+// Returns how many events the group may deliver now.
+uint64_t pace_room(struct group *group, struct instant now);
+// Counts delivered events, at most as many as pace_room has allowed at that time.
+void pace_spend(struct pace *pace, uint64_t count, struct instant now);
+// When group_next_action may have an event to deliver, although nothing else happens.
+struct instant pace_deadline(const struct group *group);
 
 // --- group_health.c ----------------------------------------------------------------------------
 

@@ -2,6 +2,7 @@
 
 #include "server/frontend/http/definition.h"
 
+#include "proto/text/rate.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/read.h"
@@ -90,6 +91,29 @@ int http_tuning_read(struct http *http, struct http_target *target, struct tunin
         }
     }
     *tuning_out = tuning;
+    return 0;
+}
+
+int http_pacing_read(struct http *http, struct http_target *target, struct tuning *tuning)
+{
+    bool is_paused = false;
+    int err = http_strict_flag_read(http, target, "paused", &is_paused);
+    if (err != 0) {
+        return err;
+    }
+    if (http_parameter_find(target, "paused") != NULL) {
+        tuning_set(tuning, TUNING_PAUSED, is_paused);
+    }
+    const struct http_parameter *given = http_parameter_find(target, "rate");
+    struct rate rate;
+    if (given == NULL) {
+        return 0;
+    }
+    if (!rate_parse(given->value, &rate)) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER, "rate: " RATE_FORM_TEXT);
+    }
+    tuning_set(tuning, TUNING_RATE_EVENTS, rate.events);
+    tuning_set(tuning, TUNING_RATE_PERIOD, rate.period_ms);
     return 0;
 }
 

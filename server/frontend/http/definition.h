@@ -20,3 +20,7 @@ int http_definition_read(struct http *http, struct http_target *target,
 // Reads the options that can change in place. The result may be empty.
 int http_tuning_read(struct http *http, struct http_target *target,
                      struct tuning *tuning_out) MUST_CHECK;
+
+// Adds `paused` and `rate` to the tuning. A subscription cannot be created with these.
+int http_pacing_read(struct http *http, struct http_target *target,
+                     struct tuning *tuning) MUST_CHECK;

@@ -74,23 +74,40 @@ static int read_patterns(struct reading *reading)
     return 0;
 }
 
-static int read_attributes(struct reading *reading)
+static int read_matches(struct reading *reading, const char *name, bool is_any)
 {
     struct request_subscribe *subscribe = reading->subscribe;
     const struct http_parameter *attribute = NULL;
-    while ((attribute = http_parameter_next(reading->target, "attr", attribute)) != NULL) {
+    while ((attribute = http_parameter_next(reading->target, name, attribute)) != NULL) {
         struct bytes value = attribute->value;
         struct bytes key;
         if (!http_take_until(&value, '=', &key)) {
-            return refuse_read(reading, "attr: write it as attr=KEY=VALUE");
+            return http_answer_problem(reading->http, &HTTP_BAD_PARAMETER,
+                                       "%s: write it as %s=KEY=VALUE", name, name);
         }
         if (subscribe->attributes_count == ATTRIBUTE_MATCHES_MAX) {
-            return refuse_read(reading, "attr: at most 16 of them");
+            return refuse_read(reading, is_any ? "attr-any: at most 16 of them together with attr"
+                                               : "attr: at most 16 of them");
         }
         subscribe->attributes[subscribe->attributes_count++] =
-            (struct attribute_match){.name = key, .value = value};
+            (struct attribute_match){.name = key, .value = value, .is_any = is_any};
     }
     return 0;
+}
+
+static int read_attributes(struct reading *reading)
+{
+    const struct request_subscribe *subscribe = reading->subscribe;
+    struct reason warning;
+    int err = read_matches(reading, "attr", false);
+    if (err != 0) {
+        return err;
+    }
+    if (attribute_matches_conflict(subscribe->attributes, subscribe->attributes_count, "attr-any",
+                                   &warning)) {
+        http_add_header(reading->http, "Weir-Warning", bytes_of_text(warning.text));
+    }
+    return read_matches(reading, "attr-any", true);
 }
 
 static int read_order(struct reading *reading)
@@ -490,9 +507,9 @@ static int read_request(struct reading *reading, struct http_request *asked)
 // Reads from-number and backwards. Reading backwards has no cursors and no filters.
 static int read_numbers(struct reading *reading, const struct http_head *head)
 {
-    static const char *const forwards_only[] = {"follow", "cursors", "from",       "since",
-                                                "last",   "attr",    "not-before", "order",
-                                                "parent", "latest",  "before",     "until"};
+    static const char *const forwards_only[] = {
+        "follow", "cursors", "from",   "since",  "last",  "attr",    "not-before",
+        "order",  "parent",  "latest", "before", "until", "attr-any"};
     struct http *http = reading->http;
     int err = http_flag_read(http, reading->target, "backwards", &reading->is_backwards);
     if (err != 0) {

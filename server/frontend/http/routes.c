@@ -51,6 +51,8 @@ static const struct http_route routes[] = {
      .suffix = "/ack"},
     {"/subscriptions/", HTTP_VERB_POST, http_nack, http_settle_take, NULL, http_settle_end,
      .suffix = "/nack"},
+    {"/subscriptions/", HTTP_VERB_POST, http_park, http_settle_take, NULL, http_settle_end,
+     .suffix = "/park"},
     {"/subscriptions/", HTTP_VERB_POST, http_extend, http_settle_take, NULL, http_settle_end,
      .suffix = "/extend"},
     {"/subscriptions/", HTTP_VERB_POST, http_return, http_settle_take, NULL, http_settle_end,

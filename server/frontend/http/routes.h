@@ -69,9 +69,10 @@ void http_next_take(struct http *http, struct session_item *item);
 bool http_next_make_more(struct http *http);
 void http_next_end(struct http *http);
 
-// settle.c: POST /subscriptions/NAME/ack, /nack and /extend
+// settle.c: POST /subscriptions/NAME/ack, /nack, /park, /extend and /return
 int http_ack(struct http *http, struct http_request *request);
 int http_nack(struct http *http, struct http_request *request);
+int http_park(struct http *http, struct http_request *request);
 int http_extend(struct http *http, struct http_request *request);
 int http_return(struct http *http, struct http_request *request);
 void http_settle_take(struct http *http, struct session_item *item);

@@ -1,5 +1,5 @@
-// POST /subscriptions/NAME/ack, /nack, /extend and /return. Each lease succeeds or fails by itself,
-// and the answer is 409 if any has failed.
+// POST /subscriptions/NAME/ack, /nack, /park, /extend and /return. Each lease succeeds or fails by
+// itself, and the answer is 409 if any has failed.
 
 #include <stdlib.h>
 
@@ -55,7 +55,9 @@ static int read_refusal(struct http *http, struct http_target *target,
 {
     const struct http_parameter *reason = http_parameter_find(target, "reason");
     uint64_t delay_ms = UINT64_MAX;
-    int err = http_duration_read(http, target, "delay", 0, UINT32_MAX, &delay_ms);
+    int err = settle->which == SETTLE_NACK
+                  ? http_duration_read(http, target, "delay", 0, UINT32_MAX, &delay_ms)
+                  : 0;
     settle->reason = reason != NULL ? reason->value : bytes_of(NULL, 0);
     if (delay_ms != UINT64_MAX) {
         settle->delay_ms = delay_ms > 0 ? (uint32_t)delay_ms : NACK_AT_ONCE_MS;
@@ -73,7 +75,7 @@ static int ask_to_settle(struct http *http, struct http_request *asked, enum set
     if (err == 0) {
         err = read_leases(http, asked);
     }
-    if (err == 0 && which == SETTLE_NACK) {
+    if (err == 0 && (which == SETTLE_NACK || which == SETTLE_PARK)) {
         err = read_refusal(http, &asked->target, &request.settle);
     }
     if (err == 0) {
@@ -101,6 +103,11 @@ int http_ack(struct http *http, struct http_request *request)
 int http_nack(struct http *http, struct http_request *request)
 {
     return ask_to_settle(http, request, SETTLE_NACK);
+}
+
+int http_park(struct http *http, struct http_request *request)
+{
+    return ask_to_settle(http, request, SETTLE_PARK);
 }
 
 int http_extend(struct http *http, struct http_request *request)

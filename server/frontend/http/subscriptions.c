@@ -79,7 +79,10 @@ static int read_change(struct http *http, struct http_request *asked,
 static int read_tuning(struct http *http, struct http_request *asked, struct tuning *tuning_out)
 {
     int err = http_strict_body_read(http, asked);
-    return err != 0 ? err : http_tuning_read(http, &asked->target, tuning_out);
+    if (err == 0) {
+        err = http_tuning_read(http, &asked->target, tuning_out);
+    }
+    return err != 0 ? err : http_pacing_read(http, &asked->target, tuning_out);
 }
 
 int http_after_name_read(struct http *http, struct http_target *target,
@@ -126,7 +129,7 @@ static int ask_about(struct http *http, struct http_request *asked,
         return err; // an answer has freed `managing`
     }
     about->name = http_name_bytes(&managing->name);
-    about->shows_backoff = !subscriptions_is_change(which);
+    about->shows_backoff = about->shows_queue = !subscriptions_is_change(which);
     if (which == SUBSCRIPTIONS_CREATE || which == SUBSCRIPTIONS_RESET) {
         err = read_change(http, asked, about, &text);
     } else if (which == SUBSCRIPTIONS_TUNE) {
@@ -235,6 +238,7 @@ static void take_page(struct http *http, const struct reply *reply)
         .id = http->request_id,
         .subscriptions = {.which = SUBSCRIPTIONS_LIST,
                           .shows_backoff = true,
+                          .shows_queue = true,
                           .after_name = http_name_bytes(&managing->name)},
     };
     if (to.err != 0) {
@@ -340,6 +344,7 @@ static void show_change(struct http *http, const struct reply *reply)
         .subscriptions = {.after = {.cursor = reply->cursor, .timeout_ms = HTTP_OWN_CHANGE_WAIT_MS},
                           .which = SUBSCRIPTIONS_SHOW,
                           .shows_backoff = true,
+                          .shows_queue = true,
                           .name = http_name_bytes(&managing->name)},
     };
     managing->has_existed = reply->kind == REPLY_ERROR;

@@ -156,7 +156,7 @@ def a_backup_keeps_the_format(folder):
     expect_equal(restored_format(os.path.join(folder, "first"), backup), 1, "before the upgrade")
     upgrade(node)
     node.weir("backup", backup)
-    expect_equal(restored_format(os.path.join(folder, "second"), backup), 3, "after the upgrade")
+    expect_equal(restored_format(os.path.join(folder, "second"), backup), 4, "after the upgrade")
 
 
 @test

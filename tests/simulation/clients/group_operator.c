@@ -80,6 +80,10 @@ static void change(struct group_operator *operator)
         struct tuning *tuning = &request.subscriptions.tuning;
         tuning_set(tuning, TUNING_RETRY_DELAY, (uint32_t)between(operator, 0, 500));
         tuning_set(tuning, TUNING_RETRY_DELAY_MAX, (uint32_t)between(operator, 1, 2000));
+        if (kind % 2 == 0) { // divides the runs that are handed out, but leaves no backlog
+            tuning_set(tuning, TUNING_RATE_EVENTS, 1000);
+            tuning_set(tuning, TUNING_RATE_PERIOD, 100);
+        }
     }
     world_trace(ledger->world, "change of a group", ledger->index, kind, operator->client.machine);
     plain_client_send(&operator->client, &request);

@@ -149,6 +149,10 @@ const struct expected_request EXPECTED_REQUESTS[] = {
                                 .queue = 500}}}},
     {"ack", {REQUEST_ACK, 26, .ack = {.attachment = 24, .ranges = RANGES_1_AND_2}}},
     {"ack-up-to", {REQUEST_ACK, 27, .ack = {.attachment = 24, .up_to = {999, 2}}}},
+    {"park",
+     {REQUEST_NACK, 28,
+      .nack =
+          {.attachment = 24, .ranges = RANGE_OF_2, .reason = BYTES("no stock"), .parks = true}}},
     {"nack",
      {REQUEST_NACK, 28,
       .nack = {.attachment = 24, .ranges = RANGE_OF_2, .delay_ms = 5000, BYTES("no stock")}}},

@@ -100,6 +100,7 @@ static void assert_same_subscribe(const struct request_subscribe *a,
     for (uint32_t i = 0; i < a->attributes_count; i++) {
         assert_same_bytes(a->attributes[i].name, b->attributes[i].name);
         assert_same_bytes(a->attributes[i].value, b->attributes[i].value);
+        ck_assert_int_eq(a->attributes[i].is_any, b->attributes[i].is_any);
     }
     ck_assert_uint_eq(a->timestamp_min_ms, b->timestamp_min_ms);
     ck_assert_uint_eq(a->number_min, b->number_min);
@@ -141,6 +142,7 @@ static void assert_same_ack(const struct request_ack *a, const struct request_ac
 
 static void assert_same_nack(const struct request_nack *a, const struct request_nack *b)
 {
+    ck_assert_int_eq(a->parks, b->parks);
     ck_assert_uint_eq(a->attachment, b->attachment);
     assert_same_bytes(a->ranges, b->ranges);
     ck_assert_uint_eq(a->delay_ms, b->delay_ms);
@@ -162,6 +164,7 @@ static void assert_same_subscriptions(const struct request_subscriptions *a,
     ck_assert(a->skips.in_row == b->skips.in_row && a->skips.age_ms == b->skips.age_ms);
     assert_same_bytes(a->skips.reason, b->skips.reason);
     ck_assert_int_eq(a->shows_backoff, b->shows_backoff);
+    ck_assert_int_eq(a->shows_queue, b->shows_queue);
     ck_assert_mem_eq(&a->tuning, &b->tuning, sizeof a->tuning);
     assert_same_start(&a->start, &b->start);
     ck_assert(subscription_definition_equal(&a->definition, &b->definition));

@@ -94,6 +94,7 @@ static void sample_subscribe(struct sample *sample, struct request_subscribe *su
     for (uint32_t i = 0; i < subscribe->attributes_count; i++) {
         subscribe->attributes[i].name = keep(sample, random_below(&sample->random, 300));
         subscribe->attributes[i].value = keep(sample, random_below(&sample->random, 300));
+        subscribe->attributes[i].is_any = i >= 2;
     }
     subscribe->timestamp_min_ms = number(sample, 64);
     subscribe->number_min = number(sample, 64);
@@ -143,6 +144,7 @@ static void sample_subscriptions(struct sample *sample, struct request_subscript
                    (enum tuning_option)random_below(&sample->random, TUNING_OPTIONS), 7);
     }
     subscriptions->shows_backoff = subscriptions->which <= SUBSCRIPTIONS_SHOW && toss(sample);
+    subscriptions->shows_queue = subscriptions->which <= SUBSCRIPTIONS_SHOW && toss(sample);
     subscriptions->mode =
         is_tuning || !subscriptions_is_change(subscriptions->which)
             ? CHANGE_PLAIN
@@ -206,6 +208,7 @@ static void sample_nack(struct sample *sample, struct request_nack *nack)
     nack->ranges = ranges(sample);
     nack->delay_ms = number32(sample);
     nack->reason = bytes_up_to(sample, 300);
+    nack->parks = toss(sample);
 }
 
 static void sample_last(struct sample *sample, struct request_last *last)
@@ -400,7 +403,7 @@ static void sample_settle(struct sample *sample, struct request_settle *settle)
 {
     settle->after = after(sample);
     settle->name = bytes_up_to(sample, 300);
-    settle->which = (enum settle_kind)random_below(&sample->random, SETTLE_RETURN + 1);
+    settle->which = (enum settle_kind)random_below(&sample->random, SETTLE_PARK + 1);
     settle->leases = bytes_up_to(sample, 65536);
     settle->delay_ms = number32(sample);
     settle->reason = bytes_up_to(sample, 300);
