@@ -18,6 +18,7 @@
 #include "server/cluster/lost_changes.h"
 #include "server/cluster/lost_commands.h"
 #include "server/cluster/peer.h"
+#include "server/cluster/timer_watch.h"
 #include "server/durable/groups.h"
 #include "server/retention/retention.h"
 #include "server/session/access.h"
@@ -208,6 +209,7 @@ static void give_back_read(struct service *service, struct read *read)
         cluster_rows_read(service->cluster, read);
         break;
     case READ_OF_TIMERS:
+        timer_watch_read(service->cluster);
         break;
     }
 }

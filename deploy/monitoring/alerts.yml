@@ -43,6 +43,14 @@ groups:
           summary: "{{ $labels.instance }} is behind actor {{ $labels.member }}"
           description: Check the connections with `weir cluster status`, and the disk of this node.
 
+      - alert: WeirTimersLate
+        expr: weir_timers_overdue_seconds > 10
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has timers that fire late"
+          description: Check the leader with `weir cluster status`, and the clocks of all members.
+
       - alert: WeirSyncsSlow
         expr: histogram_quantile(0.99, rate(weir_sync_duration_seconds_bucket[5m])) > 0.5
         for: 10m

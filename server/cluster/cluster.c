@@ -11,6 +11,7 @@
 
 #include "proto/base/planted.h"
 #include "server/cluster/cluster_state.h"
+#include "server/cluster/timer_watch.h"
 #include "server/durable/attachments.h"
 #include "server/durable/groups.h"
 #include "server/numbered/leader.h"
@@ -261,6 +262,11 @@ static void arm(struct cluster *cluster)
     due = instant_earlier(due, cluster_refold_deadline(cluster));
     due = instant_earlier(due, cluster->upgrade_until);
     due = instant_earlier(due, cluster->names.due);
+    due = instant_earlier(due, timer_watch_deadline(cluster->timer_watch));
+    uint64_t firing_ms = leader_deadline_ms(cluster->leader);
+    if (firing_ms != UINT64_MAX) {
+        due = instant_earlier(due, instant_add(now, duration_ms((int64_t)firing_ms)));
+    }
     if (cluster->comparison.phase == COMPARISON_ASKING) {
         due = instant_earlier(due, cluster->comparison.until);
     }
@@ -358,6 +364,7 @@ void cluster_turn(struct cluster *cluster)
             break; // it stays due
         }
     }
+    timer_watch_turn(cluster->timer_watch);
     cluster_resign_if_due(cluster);
     cluster_router_hand_over(cluster);
     cluster_run_leader(cluster);
@@ -441,6 +448,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     err = err ? err
               : retention_new(service, cluster->replica, cluster->groups, &cluster->scan.seen,
                               &cluster->retention);
+    err = err ? err : timer_watch_new(cluster, &cluster->timer_watch);
     err = err ? err : attachments_new(service, cluster->groups, &cluster->attachments);
     err = err ? err : mailbox_new(service->node); // the last: cluster_free closes it
     if (err) {
@@ -522,6 +530,7 @@ void cluster_free(struct service *service)
     assert(list_is_empty(&cluster->peers));
     router_free(cluster->router);
     leader_free(cluster->leader);
+    timer_watch_free(cluster->timer_watch);
     attachments_free(cluster->attachments);
     retention_free(cluster->retention);
     groups_free(cluster->groups);

@@ -6,6 +6,7 @@
 #include "replication/fitness.h"
 #include "replication/series_status.h"
 #include "server/cluster/cluster_state.h"
+#include "server/cluster/timer_watch.h"
 #include "server/retention/retention.h"
 
 // The first damage, with what follows it: a chunk is given up together with its neighbour behind,
@@ -57,6 +58,7 @@ void cluster_publish_alarms(struct cluster *cluster)
     check_damage(cluster, &set);
     cluster_check_clock(cluster, &set);
     retention_raise_alarms(cluster->retention, &set);
+    timer_watch_raise_alarm(cluster->timer_watch, &set);
     buffer_clear(&cluster->alarms);
     if (alarm_append_lines(&set, &cluster->alarms) != 0) {
         return; // the old ones are better than half of the new

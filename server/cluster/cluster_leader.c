@@ -106,6 +106,24 @@ static uint64_t holes_serial(void *context, struct bytes name)
     return store_holes_serial(cluster->node->store, name);
 }
 
+static bool has_timers(void *context)
+{
+    const struct cluster *cluster = context;
+    return store_has_timers(cluster->node->store);
+}
+
+static uint64_t timer_removals_serial(void *context, struct bytes target)
+{
+    const struct cluster *cluster = context;
+    return store_timer_removals_serial(cluster->node->store, target);
+}
+
+static uint64_t timer_time_ms(void *context)
+{
+    const struct cluster *cluster = context;
+    return retention_time(cluster->retention);
+}
+
 // Counters only grow, so their sum changes whenever one of these strands does.
 static uint64_t foreign_ordinal(void *context, uint16_t series)
 {
@@ -187,6 +205,9 @@ int cluster_make_leader(struct cluster *cluster)
                 .format = cluster_format,
                 .probe_keys = probe_keys,
                 .holes_serial = holes_serial,
+                .timer_time_ms = timer_time_ms,
+                .timer_removals_serial = timer_removals_serial,
+                .has_timers = has_timers,
             },
         .seed = cluster->node->seed,
         .cache_bytes_max = cache_share < CACHE_BYTES_MAX ? cache_share : CACHE_BYTES_MAX,

@@ -161,7 +161,6 @@ struct cluster {
         uint64_t ordinal;
     } foreign; // see foreign_ordinal in cluster_leader.c
     struct router *router;
-    struct timer firing_timer; // see leader_deadline_ms
     struct timer_watch *timer_watch;
     struct retention *retention;
     struct member_waits member_waits;

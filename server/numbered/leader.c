@@ -21,6 +21,7 @@ int leader_new(const struct leader_config *config, struct leader **leader_out)
     list_init(&leader->prepared);
     list_init(&leader->judged);
     list_init(&leader->finished);
+    leader->firing.wait_ms = UINT64_MAX;
     row_cache_init(&leader->cache, config->cache_bytes_max, config->seed);
     *leader_out = leader;
     return 0;
@@ -143,6 +144,7 @@ void leader_submit(struct leader *leader, struct leader_request *request)
     request->older_row = NULL;
     request->plan = NULL;
     request->stored_events = 0;
+    request->has_timers = false;
     list_init(&request->link);
     list_append(&leader->submitted, &request->link);
     leader_rows_announce(leader, request);
@@ -230,6 +232,7 @@ void leader_turn(struct leader *leader)
     }
     uint64_t serial = leader->serial;
     call_done(leader);
+    leader_firing_turn(leader);
     if (steps == ROUNDS_PER_TURN_MAX || leader->serial != serial) {
         leader->config.env.ask_for_turn(leader->config.env.context);
     }
@@ -262,6 +265,7 @@ void leader_free(struct leader *leader)
     }
     assert(leader->request_bytes == 0 && !leader->is_looking_up && !leader->is_covering &&
            !leader->is_fetching);
+    leader_firing_deinit(leader);
     row_cache_clear(&leader->cache);
     slot_deinit(&leader->slot);
     free(leader->batch);

@@ -57,6 +57,7 @@ struct leader_request {
     struct cached_row *older_row;
     struct leader_step *plan; // one for each step, while the request holds their rows
     uint32_t stored_events;   // counts each trimmed namespace as an event too
+    bool has_timers;          // among its parts; it is known once the request holds its rows
 
     struct reason reason; // a result; it comes last, because only an error touches it
 };
@@ -89,6 +90,7 @@ struct leader_env {
     uint64_t (*timer_time_ms)(void *context);                   // see retention_time
     // See store_timer_removals_serial.
     uint64_t (*timer_removals_serial)(void *context, struct bytes target);
+    bool (*has_timers)(void *context); // see store_has_timers
 };
 
 struct leader_config {

@@ -128,7 +128,7 @@ static void refuse_plain_only(struct leader_request *request)
 
 // Returns 0, MUST_WAIT or ERR_MEMORY.
 static int store_steps(struct leader *leader, struct leader_request *request,
-                       const struct steps_plan *plan)
+                       const struct steps_plan *plan, size_t length)
 {
     if (plan->events + plan->changes == 0) {
         return leader_steps_apply(leader, request);
@@ -137,8 +137,7 @@ static int store_steps(struct leader *leader, struct leader_request *request,
         !leader_removals_admit(leader, plan->removals.events + plan->new_gaps)) {
         return MUST_WAIT;
     }
-    int err = slot_reserve(&leader->slot, request->events.length + plan->removals.bytes,
-                           plan->events + plan->changes + plan->stored_gaps);
+    int err = slot_reserve(&leader->slot, length, plan->events + plan->changes + plan->stored_gaps);
     if (err) {
         return err == SLOT_FULL ? MUST_WAIT : err;
     }
@@ -169,11 +168,14 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
         }
         return MUST_WAIT;
     }
-    if (request->events.length + plan.removals.bytes > NUMBERED_BYTES_MAX ||
+    size_t length = request->events.length + plan.removals.bytes +
+                    (request->has_timers ? leader_timers_room(request) : 0);
+    if (length > NUMBERED_BYTES_MAX ||
         plan.events + plan.changes + plan.stored_gaps > PRODUCE_EVENTS_MAX) {
-        request_fail(
-            leader, request, WIRE_TOO_LARGE,
-            "nothing was stored: the events and the trims are too much for one request; split it");
+        request_fail(leader, request, WIRE_TOO_LARGE,
+                     "nothing was stored: the events and the %s are too much for one request; "
+                     "split it",
+                     request->has_timers ? "timers" : "trims");
         return 0;
     }
     request->verdict =
@@ -181,7 +183,7 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
     if (plan.events + plan.changes > 0 && fail_if_refused(leader, round, request)) {
         return 0;
     }
-    int err = store_steps(leader, request, &plan);
+    int err = store_steps(leader, request, &plan, length);
     if (err == MUST_WAIT) {
         return MUST_WAIT;
     }
@@ -199,11 +201,17 @@ static int judge_steps(struct leader *leader, struct round_draft *round,
 static int judge_transaction(struct leader *leader, struct round_draft *round,
                              struct leader_request *request)
 {
+    if (request->has_timers && !leader_timers_judge(leader, request)) {
+        return MUST_WAIT;
+    }
     bool has_failed =
         IS_PLANTED(PLANTED_KEY_AFTER_CONDITIONS) && !leader_parts_judge(leader, request);
     if (!has_failed && !judge_is_repeat(rows_of(leader, request).newest, &request->verdict) &&
         leader_parts_judge(leader, request)) {
         return judge_steps(leader, round, request);
+    }
+    if (request->has_timers && request->verdict.outcome != OUTCOME_CONFLICT) {
+        leader_timers_repeat(request);
     }
     request_move(leader, request, &round->requests);
     return 0;

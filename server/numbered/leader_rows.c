@@ -29,6 +29,7 @@ void leader_rows_reset(struct leader *leader)
     leader->cover_period = row_cache_period(env->slot_time_ms(env->context));
     leader->stored_events = 0;
     leader->confirmed_events = 0;
+    leader_firing_reset(leader);
 }
 
 // --- The rows of a request ---------------------------------------------------------------------
@@ -288,7 +289,8 @@ static bool has_plain_events(const struct leader_request *request)
         struct step step;
         int err = step_next(&steps, &step);
         assert(err == 0);
-        if (step.kind == PART_PLAIN) {
+        if (step.kind == PART_PLAIN ||
+            (step.kind == PART_FIRE && step.count > 0 && step.expect == EXPECT_NO_NUMBER)) {
             return true;
         }
     }
@@ -330,14 +332,31 @@ static uint64_t plain_ordinal_of_lookup(struct leader *leader)
 
 // --- Reads -------------------------------------------------------------------------------------
 
+// Nothing is pinned for a new timer, so its lookup waits for the log. Returns the ordinal.
+static uint64_t seek_timer(const struct leader *leader, struct cached_row *row)
+{
+    const struct leader_env *env = &leader->config.env;
+    const struct event_id id = event_id_decode_key(row->key.producer.data);
+    row->timer.sought_to = leader_log_counter(leader);
+    bool is_covered = id.actor != leader->series.actor || id.counter <= leader->covered.counter;
+    return is_covered ? leader->covered.ordinal : env->ordinal(env->context);
+}
+
 static void begin_lookups(struct leader *leader)
 {
+    static const enum row_kind KINDS[] = {[CACHED_VERSION] = ROW_VERSION,
+                                          [CACHED_PRODUCER] = ROW_PRODUCER,
+                                          [CACHED_SEQUENCE] = ROW_PRODUCER,
+                                          [CACHED_TIMER] = ROW_TIMER};
     const struct leader_env *env = &leader->config.env;
     struct lookup_batch *batch = leader->batch;
     uint32_t count = 0;
+    uint64_t ordinal_min = leader->covered.ordinal;
     struct cached_row *row;
     while (count < LOOKUPS_MAX && (row = row_cache_take_wanted(&leader->cache)) != NULL) {
         batch->rows[count] = row;
+        uint64_t ordinal = row->key.kind == CACHED_TIMER ? seek_timer(leader, row) : 0;
+        ordinal_min = ordinal > ordinal_min ? ordinal : ordinal_min;
         bool reads_runs = row->trimming && row->trimming->demand != RUNS_SELDOM;
         if (reads_runs) {
             row->trimming->runs.count_max = row_cache_runs_max(&leader->cache);
@@ -345,7 +364,7 @@ static void begin_lookups(struct leader *leader)
         bool is_capped = reads_runs && row->trimming->demand == RUNS_ONCE_TRIMMED;
         bool reads_absent = is_capped && env->holes_serial(env->context, row->key.name) > 0;
         batch->lookups[count++] = (struct row_lookup){
-            .kind = row->key.kind == CACHED_VERSION ? ROW_VERSION : ROW_PRODUCER,
+            .kind = KINDS[row->key.kind],
             .name = row->key.name,
             .producer_kind = row->key.producer_kind,
             .producer = row->key.producer,
@@ -362,7 +381,7 @@ static void begin_lookups(struct leader *leader)
     read_init(&leader->lookup, READ_ROWS);
     leader->lookup.rows.lookups = batch->lookups;
     leader->lookup.rows.lookups_count = count;
-    leader->lookup.rows.ordinal_min = leader->covered.ordinal;
+    leader->lookup.rows.ordinal_min = ordinal_min;
     leader->is_looking_up = true;
     leader->lookup_ordinal = plain_ordinal_of_lookup(leader);
     env->read(env->context, &leader->lookup);
@@ -433,7 +452,11 @@ static void fill_row(struct row_cache *cache, struct cached_row *row,
         row->trimming->is_loaded = true;
         row_cache_weigh(cache, row);
     }
-    if (!lookup->is_found) {
+    if (row->key.kind == CACHED_TIMER) {
+        row->timer.is_found = lookup->is_found;
+        row->timer.is_cancelled = lookup->is_found && lookup->is_cancelled;
+        row->timer.due_ms = newest->time_ms;
+    } else if (!lookup->is_found) {
         if (row->key.kind == CACHED_VERSION) {
             row->last.has_plain_events = lookup->is_known;
         }
@@ -492,6 +515,10 @@ void leader_read(struct leader *leader, struct read *read)
     assert(read->kind == READ_ROWS);
     if (read == &leader->fetch.read) {
         leader_fetch_end(leader);
+        return;
+    }
+    if (read == &leader->firing.read) {
+        leader_firing_read(leader);
         return;
     }
     if (must_ask_again(leader, read)) {

@@ -14,6 +14,7 @@
 #include "server/numbered/slot.h"
 #include "storage/row_lookup.h"
 #include "storage/store.h"
+#include "storage/timers_query.h"
 
 enum { LOOKUPS_MAX = 512 };      // of one read
 enum { PREPARED_TOGETHER = 32 }; // requests
@@ -54,6 +55,45 @@ struct runs_fetch {
     struct number_runs runs[FETCH_QUESTIONS_MAX];
     struct gaps_window windows[FETCH_QUESTIONS_MAX];
     struct absent_numbers absent[FETCH_QUESTIONS_MAX];
+};
+
+// What the leader knows of the timers, including the open slot.
+struct term_timers {
+    bool is_loaded; // the other fields are valid
+    struct timer_place position;
+    uint64_t next_due_ms; // no timer is due earlier, apart from those of the running cycle
+    uint64_t last_record; // the counter of the newest SET or CANCEL of this term, or 0
+};
+
+enum firing_phase {
+    FIRING_IDLE,
+    FIRING_LOADING,    // `read` finds the position for a new term
+    FIRING_AWAITS_LOG, // which lacks `awaited_record`
+    FIRING_READING,    // the due timers
+    FIRING_SUBMITTED,
+};
+
+// One cycle of reading the due timers and storing their events.
+struct firing {
+    enum firing_phase phase;
+    bool is_void;        // the cycle must not store anything
+    uint64_t horizon_ms; // it fires the timers that are due up to here; 0 between cycles
+    uint64_t awaited_record;
+    struct buffer late_cancels; // the places that the read may miss, as struct timer_place
+    struct read read;
+    struct timers_query query;
+
+    // The batch has a PART_FIRE for each timer, and a last one without an event for the FIRED.
+    struct leader_request batch;
+    struct buffer steps;
+    struct buffer events;
+    struct buffer results;
+    struct buffer places;       // a struct timer_place for each part
+    struct timer_place reached; // the position after the batch, as it was judged last
+
+    bool has_failed; // the next attempt waits
+    uint64_t failed_at_ms;
+    uint64_t wait_ms; // see leader_deadline_ms
 };
 
 enum { PLAIN_BUCKETS = 1024 };
@@ -101,6 +141,9 @@ struct leader {
     uint32_t paced_removals;
     struct runs_fetch fetch;
     bool is_fetching;
+    struct term_timers timers;
+    struct timer_counts timer_counts;
+    struct firing firing;
     // By the hash of a namespace: an ordinal that covers the plain events that this leader has
     // confirmed there.
     uint64_t plain_ordinals[PLAIN_BUCKETS];
@@ -125,11 +168,17 @@ static inline const struct leader_request *request_prefetch(const struct list_no
     return next;
 }
 
+// This node's log holds the series up to the returned counter.
+static inline uint64_t leader_log_counter(const struct leader *leader)
+{
+    const struct version_vector *log = leader->config.env.vector(leader->config.env.context);
+    return version_vector_get(log, leader->series.actor);
+}
+
 // The next round may begin before this node's log holds the slot that was chosen last.
 static inline bool leader_log_has_head(const struct leader *leader)
 {
-    const struct version_vector *log = leader->config.env.vector(leader->config.env.context);
-    return version_vector_get(log, leader->series.actor) >= leader->series.head;
+    return leader_log_counter(leader) >= leader->series.head;
 }
 
 // --- leader_request.c --------------------------------------------------------------------------
@@ -186,7 +235,7 @@ enum {
 struct steps_plan {
     struct event_id next_id;
     uint32_t events;           // that it appends
-    uint32_t changes;          // namespaces that it trims
+    uint32_t changes;          // namespaces that it trims, and its CANCEL or FIRED records
     uint32_t new_gaps;         // that its deletes may leave, apart from one for each namespace
     uint32_t stored_gaps;      // at most so many more gaps get a removal of their own
     bool stores_gaps;          // as the leader's
@@ -212,9 +261,51 @@ bool leader_steps_plan(struct leader *leader, struct leader_request *request,
 // Adds the questions that the next prepared requests will probably have.
 void leader_steps_look_ahead(struct leader *leader);
 
+// --- leader_apply.c ----------------------------------------------------------------------------
+
 // Applies the plan that was just made, for which the slot has room, and stores the key of a
 // transaction. ERR_MEMORY changes nothing.
 int leader_steps_apply(struct leader *leader, struct leader_request *request) MUST_CHECK;
+
+// --- leader_timers.c ---------------------------------------------------------------------------
+
+// These take a request that `has_timers`, and whose rows are known.
+
+// Sets the results of its timers and cancels, and marks the parts that store nothing. It may be
+// repeated. Returns false if the request must wait for a read.
+bool leader_timers_judge(struct leader *leader, struct leader_request *request);
+
+// Gives a repeated transaction the results of its cancels.
+void leader_timers_repeat(struct leader_request *request);
+
+// Returns the bytes that the slot needs in addition to the request's events.
+size_t leader_timers_room(const struct leader_request *request);
+
+// Appends the request's SET records and then its notes, and reserves the memory for applying it.
+// ERR_MEMORY.
+int leader_timers_encode(struct leader *leader, const struct leader_request *request,
+                         struct buffer *out) MUST_CHECK;
+
+// Adds the notes, after the request's events, and changes the state of the timers.
+void leader_timers_apply(struct leader *leader, const struct leader_request *request,
+                         struct bytes notes);
+
+// --- leader_firing.c ---------------------------------------------------------------------------
+
+// Forgets the timers for a new term, and makes a running cycle void.
+void leader_firing_reset(struct leader *leader);
+
+// Begins the read that is due, and sets `wait_ms`.
+void leader_firing_turn(struct leader *leader);
+void leader_firing_read(struct leader *leader); // it has returned
+
+// Marks the parts of the batch that must not fire, and sets `reached`. It may be repeated.
+void leader_firing_judge(struct leader *leader);
+
+// Keeps the running cycle from firing a cancelled timer. `late_cancels` must have room for it.
+void leader_firing_note_cancel(struct leader *leader, struct timer_place place);
+
+void leader_firing_deinit(struct leader *leader);
 
 // --- leader_removals.c -------------------------------------------------------------------------
 

@@ -16,78 +16,15 @@
 
 #include "proto/base/planted.h"
 #include "proto/model/transaction.h"
-#include "server/numbered/leader_state.h"
+#include "server/numbered/leader_step.h"
 
 enum { LOOK_AHEAD_STEPS_MAX = 32 * FETCH_QUESTIONS_MAX };
 
-// A namespace between two steps.
-struct extent {
-    uint64_t version;
-    uint64_t time_ms;
-    uint64_t taken; // the request has trimmed so many events
-};
-
-// The answers that depend on the trimmed numbers. They hold until another request changes those.
-struct gap_answers {
-    uint64_t changes; // of the namespace's trimming
-    bool is_known;    // `gap` or `kept_before`
-    union {
-        struct gap gap; // DELETE: the event, joined with its neighbours; zeroed if it is gone
-        struct {
-            uint64_t kept_before;     // TRIM_BEFORE: the events up to `before`
-            struct kept_prefix floor; // of the last step, if its `kept` is the extent's `taken`
-            uint64_t floor_counter;   // 0 until it is known
-            bool is_floor_planned;    // it is one of the request's events, whose ids may change
-            bool is_floor_vague;      // as in struct trimmed
-        };
-    };
-};
-
-struct leader_step {
-    struct step step;
-    struct cached_row *row;       // NULL: PART_PLAIN
-    struct leader_step *previous; // the step before it in the same namespace, or NULL
-    bool is_last;                 // of its namespace
-    bool is_resolved;
-    uint32_t deletes;    // planned in its namespace, up to here; neighbouring numbers count once
-    struct bytes events; // appends
-    uint64_t before;     // a resolved trim: the highest stored number before the bound
-    struct gap_answers answers;
-    uint64_t holes_serial; // a trim by length must know the removals up to here
-
-    // The plan.
-    struct event_id id; // APPEND: its first event
-    struct step_result result;
-    struct extent after;
-};
-static_assert(sizeof(struct leader_step) + STEP_RESULT_LENGTH <= STEP_MEMORY_BYTES,
-              "it is counted");
-
 // --- Rows --------------------------------------------------------------------------------------
-
-static bool appends_numbers(const struct step *step)
-{
-    return step->kind == STEP_APPEND || step->kind == PART_APPEND;
-}
-
-static bool has_events(const struct step *step)
-{
-    return appends_numbers(step) || step->kind == PART_PLAIN;
-}
 
 static bool keeps_newest(const struct step *step)
 {
     return step->kind == STEP_TRIM_LENGTH || step->kind == PART_TRIM_KEEP;
-}
-
-static struct bytes take_events(struct bytes *rest, uint64_t count)
-{
-    struct bytes events = *rest;
-    for (uint64_t i = 0; i < count; i++) {
-        struct event event;
-        event_next_trusted(rest, &event);
-    }
-    return bytes_of(events.data, events.length - rest->length);
 }
 
 // Only a forecast: a step that lacks runs fetches them.
@@ -99,12 +36,29 @@ static enum runs_demand runs_demand_of(const struct step *step)
     return step->kind == STEP_APPEND ? RUNS_SELDOM : RUNS_ALWAYS;
 }
 
+static bool needs_row(const struct step *step)
+{
+    if (step->kind == PART_TIMER || step->kind == PART_FIRE) {
+        return step->expect != EXPECT_NO_NUMBER;
+    }
+    return step->kind != PART_PLAIN;
+}
+
 static int hold_row(struct leader *leader, struct leader_step *step)
 {
     struct cached_key key = {.kind = CACHED_VERSION, .name = step->step.name};
+    uint8_t timer[EVENT_ID_KEY_LENGTH];
+    if (step->step.kind == PART_CANCEL) {
+        event_id_encode_key(part_timer_id(&step->step), timer);
+        key.kind = CACHED_TIMER;
+        key.producer = bytes_of(timer, sizeof timer);
+    }
     struct cached_row *row = step->row = row_cache_get(&leader->cache, &key);
     if (!row) {
         return ERR_MEMORY;
+    }
+    if (step->step.kind == PART_TIMER) {
+        return 0; // it does not change its target, so the other steps need not know of it
     }
     step->previous = row->last_step;
     step->is_last = true;
@@ -112,7 +66,7 @@ static int hold_row(struct leader *leader, struct leader_step *step)
         step->previous->is_last = false;
     }
     row->last_step = step;
-    if (step->step.kind == PART_CHECK ||
+    if (step->step.kind == PART_CHECK || part_kind_is_timer(step->step.kind) ||
         (appends_numbers(&step->step) && !step->step.needs_events)) {
         return 0;
     }
@@ -140,7 +94,8 @@ int leader_steps_hold(struct leader *leader, struct leader_request *request)
         err = step_next(&steps, &step->step);
         assert(err == 0);
         step->events = take_events(&events, has_events(&step->step) ? step->step.count : 0);
-        err = step->step.kind == PART_PLAIN ? 0 : hold_row(leader, step);
+        request->has_timers |= part_kind_is_timer(step->step.kind);
+        err = needs_row(&step->step) ? hold_row(leader, step) : 0;
     }
     for (uint32_t i = 0; i < request->steps_count; i++) {
         if (request->plan[i].row) {
@@ -180,10 +135,10 @@ bool leader_parts_judge(const struct leader *leader, struct leader_request *requ
 {
     for (uint32_t i = 0; i < request->steps_count; i++) {
         struct leader_step *step = &request->plan[i];
-        if (!step->row) {
+        const struct step *part = &step->step;
+        if (!step->row || part->kind == PART_CANCEL || part->kind == PART_FIRE) {
             continue;
         }
-        const struct step *part = &step->step;
         uint64_t version = step->previous ? step->previous->after.version : step->row->last.number;
         step->after.version = version + part->count;
         if (IS_PLANTED(PLANTED_CHECK_MISSES_SLOT) && part->kind == PART_CHECK && version > 0 &&
@@ -452,11 +407,6 @@ static bool plan_step(struct steps_plan *plan, struct leader_step *step, uint64_
     return step->step.kind == STEP_DELETE ? plan_delete(plan, step) : plan_trim(plan, step);
 }
 
-static bool raises_floor(const struct leader_step *last)
-{
-    return last->is_last && last->after.taken > 0;
-}
-
 static bool find_floor_counter(struct steps_plan *plan, struct leader_step *last)
 {
     struct gap_answers *answers = &last->answers;
@@ -547,6 +497,37 @@ static void plan_removal(struct steps_plan *plan, const struct leader_step *last
     }
 }
 
+// A timer fires without a number if its target has got plain events, because it cannot be refused.
+static void plan_firing(struct steps_plan *plan, struct leader_step *step, uint64_t now_ms)
+{
+    const struct cached_row *row = step->row;
+    step->result = (struct step_result){.outcome = step->is_skipped ? STEP_SKIPPED : STEP_DONE};
+    if (row) {
+        const struct extent stored = {row->last.number, row->last.time_ms};
+        step->after = step->previous ? step->previous->after : stored;
+    }
+    if (step->is_skipped) {
+        return;
+    }
+    if (row && !has_only_plain_events(row)) {
+        plan_append(plan, step, now_ms);
+    } else {
+        plan_events(plan, step);
+    }
+}
+
+// leader_timers_judge has set the due times, and has marked the parts that store nothing.
+static void plan_timer_part(struct steps_plan *plan, struct leader_step *step, uint64_t now_ms)
+{
+    if (step->step.count == 0) {
+        plan->changes += stores_note(step);
+    } else if (step->step.kind == PART_TIMER) {
+        plan_events(plan, step);
+    } else {
+        plan_firing(plan, step, now_ms);
+    }
+}
+
 // A namespace that has a question is left out. The plan is then void, and the other namespaces are
 // planned only to find their questions.
 static void plan_request(struct steps_plan *plan, struct leader_request *request, uint64_t now_ms)
@@ -554,6 +535,10 @@ static void plan_request(struct steps_plan *plan, struct leader_request *request
     const struct runs_fetch *fetch = plan->fetch;
     for (uint32_t i = 0; i < request->steps_count && fetch->count < FETCH_QUESTIONS_MAX; i++) {
         struct leader_step *step = &request->plan[i];
+        if (part_kind_is_timer(step->step.kind)) {
+            plan_timer_part(plan, step, now_ms);
+            continue;
+        }
         if (!step->row) {
             plan_events(plan, step);
             continue;
@@ -651,119 +636,4 @@ void leader_steps_look_ahead(struct leader *leader)
         foresee_trims(&plan, request);
         steps += request->plan ? request->steps_count : 1;
     }
-}
-
-// --- Applying ----------------------------------------------------------------------------------
-
-static int reserve_gaps(const struct leader_request *request)
-{
-    for (uint32_t i = 0; i < request->steps_count; i++) {
-        const struct leader_step *step = &request->plan[i];
-        if (!step->is_last || step->deletes == 0) {
-            continue;
-        }
-        if (buffer_reserve(&step->row->trimming->trimmed.gaps,
-                           (step->deletes + 1) * sizeof(struct gap))) {
-            return ERR_MEMORY;
-        }
-    }
-    return 0;
-}
-
-static void note_change(struct leader *leader, struct cached_row *row)
-{
-    struct trimming *trimming = row->trimming;
-    if (!trimming->is_changed) {
-        trimming->is_changed = true;
-        trimming->next_changed = leader->changed;
-        leader->changed = row;
-        row->references++;
-    }
-}
-
-// Before FORMAT_COMPACT, one trim must hold all gaps.
-static bool has_room_for(const struct leader *leader, const struct trimmed *trimmed,
-                         uint64_t number)
-{
-    return leader->stores_gaps || gaps_count(&trimmed->gaps) < TRIMMED_GAPS_MAX ||
-           number == trimmed->floor + 1 || gaps_find(&trimmed->gaps, number - 1) ||
-           gaps_find(&trimmed->gaps, number + 1);
-}
-
-static void apply_delete(struct leader *leader, struct leader_step *step)
-{
-    struct trimming *trimming = step->row->trimming;
-    const struct trimmed *trimmed = &trimming->trimmed;
-    const struct event_number number = {step->step.number, step->step.time_ms};
-    if (step->answers.gap.first == 0 || number.number <= trimmed->floor ||
-        gaps_find(&trimmed->gaps, number.number)) {
-        return;
-    }
-    if (!has_room_for(leader, trimmed, number.number)) {
-        step->result.outcome = STEP_TOO_MANY_GAPS;
-        return;
-    }
-    trimming_delete(trimming, number, step->answers.gap);
-    trimming->has_deletes = true;
-    step->result.number = 1;
-    note_change(leader, step->row);
-}
-
-// Adds the first event of a transaction with its key, as if it were a request of its own.
-static void add_keyed_event(struct leader *leader, struct cached_row *key,
-                            const struct leader_step *step, struct bytes event)
-{
-    const struct event_number number = {step->result.number, step->result.time_ms};
-    const struct event_origin origin = {
-        .kind = PRODUCER_KEY, .producer = key->key.producer, .count = 1};
-    key->stored = (struct stored_request){
-        .first = step->id, .count = 1, .number = number.number, .time_ms = number.time_ms};
-    row_cache_pin(&leader->cache, key, step->id.counter);
-    slot_add(&leader->slot, event, 1, step->row ? &number : NULL, &origin);
-}
-
-static void apply_append(struct leader *leader, struct leader_request *request,
-                         const struct leader_step *step)
-{
-    const struct event_number first = {step->result.number, step->result.time_ms};
-    uint32_t count = (uint32_t)step->step.count;
-    struct bytes events = step->events;
-    uint32_t added = 0;
-    if (step_kind_is_part(step->step.kind) && events.data == request->events.data) {
-        request->verdict.number = first.number;
-        request->verdict.time_ms = first.time_ms;
-        if (request->producer_row) {
-            add_keyed_event(leader, request->producer_row, step, take_events(&events, 1));
-            added = 1;
-        }
-    }
-    const struct event_number next = {first.number + added, first.time_ms};
-    slot_add(&leader->slot, events, count - added, step->row ? &next : NULL, NULL);
-    if (step->row) {
-        row_cache_store_numbers(&leader->cache, step->row, first, step->id, count);
-    }
-}
-
-int leader_steps_apply(struct leader *leader, struct leader_request *request)
-{
-    int err = reserve_gaps(request);
-    if (err) {
-        return err;
-    }
-    for (uint32_t i = 0; i < request->steps_count; i++) {
-        struct leader_step *step = &request->plan[i];
-        if (step->step.kind == STEP_DELETE) {
-            apply_delete(leader, step);
-        } else if (has_events(&step->step) && step->result.outcome == STEP_DONE) {
-            apply_append(leader, request, step);
-        }
-        if (raises_floor(step)) {
-            trimming_raise_floor(step->row->trimming, step->answers.floor,
-                                 step->answers.floor_counter);
-            step->row->trimming->trimmed.is_floor_vague |= step->answers.is_floor_vague;
-            note_change(leader, step->row);
-        }
-        step_result_encode(&step->result, request->results + (size_t)i * STEP_RESULT_LENGTH);
-    }
-    return 0;
 }

@@ -273,6 +273,14 @@ void row_cache_unref(struct row_cache *cache, struct cached_row *row)
     }
 }
 
+void row_cache_want_again(struct row_cache *cache, struct cached_row *row)
+{
+    assert(row->references > 0 && row->state == CACHED_KNOWN && row->pinned_at == 0);
+    row->state = CACHED_WANTED;
+    row->stored = (struct stored_request){0};
+    list_append(&cache->wanted, &row->link);
+}
+
 void row_cache_refresh(struct row_cache *cache, struct cached_row *row, uint32_t period)
 {
     assert(row->references > 0 && row->key.kind == CACHED_PRODUCER);
@@ -280,9 +288,7 @@ void row_cache_refresh(struct row_cache *cache, struct cached_row *row, uint32_t
         row->period = period;
     } else if (row->period != period && row->references == 1) {
         row->period = period;
-        row->state = CACHED_WANTED;
-        row->stored = (struct stored_request){0};
-        list_append(&cache->wanted, &row->link);
+        row_cache_want_again(cache, row);
     }
 }
 

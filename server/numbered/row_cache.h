@@ -12,6 +12,14 @@ enum cached_kind {
     CACHED_VERSION,  // the last number of `name`
     CACHED_PRODUCER, // the newest request of a key or a producer
     CACHED_SEQUENCE, // an older request of a named producer
+    CACHED_TIMER,    // a timer of the target `name`; `producer` is its id (event_id_encode_key)
+};
+
+struct known_timer {
+    bool is_found; // it was waiting or cancelled when it was looked up
+    bool is_cancelled;
+    uint64_t due_ms;
+    uint64_t sought_to; // the lookup has seen the series up to this counter
 };
 
 // The fields that a kind does not use are zero.
@@ -41,6 +49,7 @@ struct cached_row {
     bool is_untrimmed;  // CACHED_VERSION without `trimming`: the namespace is known to have no trim
     union {
         struct last_number last;      // CACHED_VERSION
+        struct known_timer timer;     // CACHED_TIMER
         struct stored_request stored; // the other kinds
     };
     // CACHED_VERSION
@@ -87,6 +96,9 @@ static inline uint32_t row_cache_period(uint64_t now_ms)
 // The log forgets a producer whose events are gone, and the cache must forget it too. So an
 // unpinned row that only the caller references is looked up again in each period.
 void row_cache_refresh(struct row_cache *cache, struct cached_row *row, uint32_t period);
+
+// Has a referenced row looked up again. It must be known, and not pinned.
+void row_cache_want_again(struct row_cache *cache, struct cached_row *row);
 
 // Returns the next row to look up, now CACHED_LOADING and referenced, or NULL if no row waits.
 struct cached_row *row_cache_take_wanted(struct row_cache *cache);

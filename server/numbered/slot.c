@@ -108,10 +108,14 @@ static void add_event(struct slot_builder *slot, const struct event *event,
     slot->events++;
 }
 
-void slot_add(struct slot_builder *slot, struct bytes events, uint32_t count,
-              const struct event_number *number, const struct event_origin *origin)
+static void add_events(struct slot_builder *slot, bool is_system, struct bytes events,
+                       uint32_t count, const struct event_number *number,
+                       const struct event_origin *origin)
 {
-    assert(!slot->is_system);
+    if (slot->is_system != is_system && slot->body_count > 0) {
+        close_chunk(slot);
+    }
+    slot->is_system = is_system;
     struct event_number next = number ? *number : (struct event_number){0};
     for (uint32_t i = 1; i <= count; i++) {
         struct event event;
@@ -120,6 +124,18 @@ void slot_add(struct slot_builder *slot, struct bytes events, uint32_t count,
         next.number++;
     }
     assert(events.length == 0);
+}
+
+void slot_add(struct slot_builder *slot, struct bytes events, uint32_t count,
+              const struct event_number *number, const struct event_origin *origin)
+{
+    add_events(slot, false, events, count, number, origin);
+}
+
+void slot_add_records(struct slot_builder *slot, struct bytes events, uint32_t count,
+                      const struct event_origin *origin)
+{
+    add_events(slot, true, events, count, NULL, origin);
 }
 
 int slot_add_system(struct slot_builder *slot, struct bytes event)

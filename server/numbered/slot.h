@@ -4,6 +4,7 @@
 
 #include "proto/base/hash.h"
 #include "proto/model/block.h"
+#include "proto/model/chunk.h"
 #include "proto/model/numbered.h"
 
 // The place of a slot in the series.
@@ -50,7 +51,13 @@ int slot_reserve(struct slot_builder *slot, size_t length, uint32_t count) MUST_
 void slot_add(struct slot_builder *slot, struct bytes events, uint32_t count,
               const struct event_number *number, const struct event_origin *origin);
 
-// Adds an encoded event of the system. Only such events may follow it. ERR_MEMORY.
+// The same for events of the system, which have chunks of their own. So the reserved length must
+// include SLOT_SWITCH_BYTES for each change between the two kinds inside a request.
+enum { SLOT_SWITCH_BYTES = 2 * CHUNK_HEADER_LENGTH };
+void slot_add_records(struct slot_builder *slot, struct bytes events, uint32_t count,
+                      const struct event_origin *origin);
+
+// Adds an encoded event of the system, for which no room was reserved. ERR_MEMORY.
 int slot_add_system(struct slot_builder *slot, struct bytes event) MUST_CHECK;
 
 // The id that the next event gets.

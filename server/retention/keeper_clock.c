@@ -9,6 +9,7 @@
 // member. If the clock is over a day ahead, nothing expires for an hour.
 
 #include "proto/base/planted.h"
+#include "replication/series_status.h"
 #include "server/retention/retention_state.h"
 
 enum {
@@ -138,12 +139,8 @@ static bool has_waited_out(struct keeper_clock *clock, struct clock_reading seen
     return instant_reached(instant_add(clock->doubted.at, duration_ms(PAUSE_MS)), seen.at);
 }
 
-static bool awaits_first_link(const struct retention *retention)
+static bool has_other_members(const struct retention *retention)
 {
-    struct instant until = instant_add(retention->clock.started, duration_ms(FIRST_LINK_MS));
-    if (instant_reached(until, retention->service->now)) {
-        return false;
-    }
     for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
         struct replica_member member;
         replica_member_at(retention->replica, i, &member);
@@ -152,6 +149,12 @@ static bool awaits_first_link(const struct retention *retention)
         }
     }
     return false;
+}
+
+static bool awaits_first_link(const struct retention *retention)
+{
+    struct instant until = instant_add(retention->clock.started, duration_ms(FIRST_LINK_MS));
+    return !instant_reached(until, retention->service->now) && has_other_members(retention);
 }
 
 static uint64_t time_before_first_link(struct retention *retention, struct clock_reading own)
@@ -199,7 +202,13 @@ uint64_t keeper_clock_now(struct retention *retention)
                                : time_before_first_link(retention, own);
 }
 
-// Takes the lowest of the members' last timestamps, because any one of them may be far ahead.
+uint64_t retention_time(struct retention *retention)
+{
+    return keeper_clock_now(retention);
+}
+
+// Takes the lowest of the members' last timestamps, because any one of them may be far ahead. A
+// node without other members may have stored all its recent events in the open series.
 void retention_start_clock(struct retention *retention)
 {
     struct clock_reading *trusted = &retention->clock.trusted;
@@ -216,6 +225,12 @@ void retention_start_clock(struct retention *retention)
             (trusted->wall_ms == 0 || last_ms < trusted->wall_ms)) {
             trusted->wall_ms = last_ms;
         }
+    }
+    struct series_status series;
+    replica_series(retention->replica, &series);
+    if (series.actor != 0 && !has_other_members(retention)) {
+        uint64_t last_ms = store_last_timestamp(node->store, series.actor);
+        trusted->wall_ms = last_ms > trusted->wall_ms ? last_ms : trusted->wall_ms;
     }
 }
 
@@ -262,7 +277,8 @@ void keeper_clock_raise_alarm(const struct retention *retention, struct alarm_se
     case CLOCK_JUMPED:
         alarm_raise(set, ALARM_CLOCK_JUMP, 0,
                     "the clock is more than a day ahead of the last known time, and no member "
-                    "confirms it: no events expire for an hour. Check this machine's clock; if it "
+                    "confirms it: for an hour, no events expire and no timers fire. Check this "
+                    "machine's clock; if it "
                     "is wrong, correct it now");
         break;
     case CLOCK_AHEAD:

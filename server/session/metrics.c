@@ -38,6 +38,10 @@ void metrics_read(struct service *service, struct node_metrics *metrics_out)
         .swept_bytes = store.swept_bytes,
         .retention_backlog_bytes = atomic_load(&node->pace.backlog_bytes),
         .pace_bytes = atomic_load(&node->pace.bytes_per_second),
+        .timers_overdue_ms = atomic_load(&node->view.timers_overdue_ms),
+        .timers_set = atomic_load(&node->view.timers_set),
+        .timers_cancelled = atomic_load(&node->view.timers_cancelled),
+        .timers_fired = atomic_load(&node->view.timers_fired),
     };
     for (uint32_t i = 0; i < node->services_max; i++) {
         add_loop(metrics_out, &node->counters[i].metrics);

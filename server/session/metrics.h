@@ -45,7 +45,11 @@ struct node_metrics {
     uint64_t swept_events;
     uint64_t swept_bytes;
     uint64_t retention_backlog_bytes;
-    uint64_t pace_bytes;        // a second; 0 while producers are not slowed
+    uint64_t pace_bytes; // a second; 0 while producers are not slowed
+    uint64_t timers_overdue_ms;
+    uint64_t timers_set;
+    uint64_t timers_cancelled;
+    uint64_t timers_fired;
     struct reply_status status; // its views are valid until the next status of this loop
 };
 

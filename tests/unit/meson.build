@@ -544,7 +544,7 @@ unit_tests += {
   'server/numbered/steps': {
     'folder': 'server/numbered',
     'dependencies': [node, model, base, declare_dependency(link_args: '-Wl,--wrap=realloc')],
-    'names': ['leader_steps'],
+    'names': ['leader_steps', 'leader_timers'],
     'sources': files('server/numbered/leader_fixture.c'),
   },
 }

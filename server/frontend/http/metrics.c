@@ -228,6 +228,18 @@ static void put_storage(struct json_writer *to, const struct node_metrics *metri
     put_gauge(to, "weir_memory_bytes", status->memory_bytes, "Memory of caches and buffers.");
 }
 
+static void put_timers(struct json_writer *to, const struct node_metrics *metrics)
+{
+    put_gauge(to, "weir_timers_overdue_seconds", metrics->timers_overdue_ms,
+              "How long the next timer had been due at this node's last look.");
+    put_counter(to, "weir_timers_set_total", metrics->timers_set,
+                "Timers that this node has set as the leader.");
+    put_counter(to, "weir_timers_cancelled_total", metrics->timers_cancelled,
+                "Timers that this node has cancelled as the leader.");
+    put_counter(to, "weir_timers_fired_total", metrics->timers_fired,
+                "Timers that this node has fired as the leader.");
+}
+
 static void put_process(struct json_writer *to, const struct http_settings *settings,
                         uint64_t resident_bytes)
 {
@@ -475,6 +487,7 @@ void http_metrics_begin(struct http *http)
     put_alarms(&to, metrics.status.alarms);
     put_traffic(&to, &metrics);
     put_storage(&to, &metrics);
+    put_timers(&to, &metrics);
     put_process(&to, http->settings, metrics.status.resident_bytes);
     if (to.err == 0) {
         to.err = buffer_append(to.out, buffer_bytes(&scrape->cluster));

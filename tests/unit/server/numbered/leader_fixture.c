@@ -5,18 +5,39 @@
 
 #include "proto/model/chunk.h"
 #include "proto/model/format.h"
+#include "proto/model/namespace.h"
 #include "proto/model/removal.h"
 #include "tests/unit/check_main.h"
 
 // --- The series --------------------------------------------------------------------------------
 
-static void note_event(struct leader_fixture *fixture, const struct event *event, uint64_t counter)
+static void note_timer(struct leader_fixture *fixture, const struct event *event,
+                       struct logged *logged)
+{
+    struct timer_row row;
+    struct timer_note note;
+    if (timer_set_decode(event, (struct event_id){.counter = logged->counter, .actor = SERIES},
+                         &row)) {
+        logged->is_set = true;
+        logged->is_numbered = row.is_numbered;
+        logged->place = row.place;
+        fixture->has_timers = true;
+    } else if (timer_note_decode(event, &note)) {
+        logged->note = note.kind;
+        logged->place = note.place;
+    }
+}
+
+static void note_event(struct leader_fixture *fixture, const struct event *event, uint64_t counter,
+                       bool is_system)
 {
     ck_assert(fixture->events_count < LOGGED_MAX && event->name.length < TEXT_BYTES_MAX);
     struct logged *logged = &fixture->events[fixture->events_count++];
     *logged = (struct logged){.counter = counter, .tag = load_be32(event->data.data)};
     memcpy(logged->name, event->name.data, event->name.length);
     event_number_of(event, &logged->number);
+    ck_assert(is_system == namespace_is_system(event->name));
+    note_timer(fixture, event, logged);
     if (bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE))) {
         buffer_clear(&fixture->removal);
         (void)!buffer_append(&fixture->removal, event->data); // a test may let allocations fail
@@ -42,7 +63,7 @@ static void note_slot(struct leader_fixture *fixture, const struct block *slot)
         for (uint32_t i = 0; i < header.count; i++) {
             struct event event;
             ck_assert_int_eq(event_next(&body, &event), 0);
-            note_event(fixture, &event, header.first + i);
+            note_event(fixture, &event, header.first + i, header.flags & CHUNK_HAS_SYSTEM);
         }
         prev = chunk_last(&header);
         hash = chunk_hash(chunk.data);
@@ -171,8 +192,99 @@ static void look_up_runs(const struct leader_fixture *fixture, uint32_t count,
     }
 }
 
+static struct timer_place position_of(const struct leader_fixture *fixture, uint32_t count)
+{
+    while (count-- > 0) {
+        if (fixture->events[count].note == TIMER_FIRED) {
+            return fixture->events[count].place;
+        }
+    }
+    return (struct timer_place){0};
+}
+
+static bool is_cancelled(const struct leader_fixture *fixture, uint32_t count,
+                         const struct logged *set)
+{
+    for (const struct logged *logged = set; logged < fixture->events + count; logged++) {
+        if (logged->note == TIMER_CANCEL && timer_place_compare(logged->place, set->place) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void look_up_timer(const struct leader_fixture *fixture, uint32_t count,
+                          struct row_lookup *lookup)
+{
+    const struct event_id id = event_id_decode_key(lookup->producer.data);
+    for (const struct logged *set = fixture->events; set < fixture->events + count; set++) {
+        if (set->is_set && event_id_compare(set->place.id, id) == 0 && !set->is_erased &&
+            bytes_equal(timer_target_of(bytes_of_text(set->name)), lookup->name)) {
+            lookup->is_cancelled = is_cancelled(fixture, count, set);
+            lookup->is_found = lookup->is_cancelled ||
+                               timer_place_compare(set->place, position_of(fixture, count)) > 0;
+            lookup->row = (struct row){.id = id, .time_ms = set->place.due_ms};
+        }
+    }
+}
+
+static const struct logged *next_timer(const struct leader_fixture *fixture, uint32_t count,
+                                       struct timer_place after)
+{
+    const struct logged *next = NULL;
+    for (const struct logged *set = fixture->events; set < fixture->events + count; set++) {
+        if (set->is_set && timer_place_compare(set->place, after) > 0 &&
+            (!next || timer_place_compare(set->place, next->place) < 0)) {
+            next = set;
+        }
+    }
+    return next;
+}
+
+static int add_timer_row(const struct logged *set, struct buffer *rows)
+{
+    static const uint8_t no_attributes[] = {0x90};
+    uint8_t tag[4];
+    store_be32(tag, set->tag);
+    const struct timer_row row = {
+        .place = set->place,
+        .is_numbered = set->is_numbered,
+        .event = {.name = timer_target_of(bytes_of_text(set->name)),
+                  .data = bytes_of(tag, sizeof tag),
+                  .attributes = bytes_of(no_attributes, sizeof no_attributes)},
+    };
+    return timer_row_append(rows, &row);
+}
+
+// An answer has at most three timers, so that few timers need several cycles.
+static int find_due_timers(const struct leader_fixture *fixture, uint32_t count,
+                           struct timers_query *query)
+{
+    query->hides_by = fixture->removal_serial;
+    query->position = position_of(fixture, count);
+    bool is_ahead = timer_place_compare(query->after, query->position) > 0;
+    query->passed = is_ahead ? query->after : query->position;
+    const struct logged *set = next_timer(fixture, count, query->passed);
+    for (uint32_t i = 0;
+         i < 3 && i < query->rows_max && set && set->place.due_ms <= query->until_ms; i++) {
+        if (!set->is_erased && !is_cancelled(fixture, count, set) &&
+            add_timer_row(set, &query->rows)) {
+            return ERR_MEMORY;
+        }
+        query->passed = set->place;
+        set = next_timer(fixture, count, set->place);
+    }
+    query->next_due_ms = set ? set->place.due_ms : TIMER_NONE_DUE;
+    query->has_more = query->next_due_ms <= query->until_ms;
+    return 0;
+}
+
 static void look_up(const struct leader_fixture *fixture, uint32_t count, struct row_lookup *lookup)
 {
+    if (lookup->kind == ROW_TIMER) {
+        look_up_timer(fixture, count, lookup);
+        return;
+    }
     if (lookup->runs) {
         look_up_runs(fixture, count, lookup);
     }
@@ -231,6 +343,9 @@ void fixture_answer_read(struct leader_fixture *fixture, unsigned which, int err
     for (uint32_t i = 0; err == 0 && i < read->rows.lookups_count; i++) {
         look_up(fixture, count, &read->rows.lookups[i]);
     }
+    if (err == 0 && read->rows.timers) {
+        read->result = find_due_timers(fixture, count, read->rows.timers);
+    }
 }
 
 void fixture_return_read(struct leader_fixture *fixture, unsigned which)
@@ -267,7 +382,7 @@ static void env_propose(void *context, struct block *slot)
 static void env_read(void *context, struct read *read)
 {
     struct leader_fixture *fixture = context;
-    unsigned which = read->rows.lookups_count > 0 ? 0 : 1;
+    unsigned which = read->rows.timers ? TIMERS_READ : read->rows.lookups_count > 0 ? 0 : 1;
     ck_assert(read->kind == READ_ROWS && !fixture->reads[which]);
     fixture->reads[which] = read;
     fixture->reads_count++;
@@ -304,6 +419,23 @@ static uint64_t env_holes_serial(void *context, struct bytes name)
     (void)context;
     (void)name;
     return 0;
+}
+
+static uint64_t env_timer_ms(void *context)
+{
+    return ((struct leader_fixture *)context)->timer_ms;
+}
+
+static uint64_t env_timer_removals_serial(void *context, struct bytes target)
+{
+    const struct leader_fixture *fixture = context;
+    const char *erased = fixture->erased_name;
+    return erased && bytes_equal(target, bytes_of_text(erased)) ? fixture->removal_serial : 0;
+}
+
+static bool env_has_timers(void *context)
+{
+    return ((struct leader_fixture *)context)->has_timers;
 }
 
 static size_t env_removals_pending(void *context)
@@ -347,10 +479,26 @@ struct leader_fixture *fixture_new(struct leader_config limits)
     fixture_new_term(fixture, false);
     fixture->index_ordinal = fixture->ordinal;
     struct leader_config config = {
-        .env = {fixture, env_series, env_propose, env_read, env_ordinal, env_clock, env_refusal,
-                env_wall_ms, env_compress_state, env_wake, env_foreign_ordinal, env_vector,
-                env_removals_pending, env_series_start, env_format, env_probe_keys,
-                env_holes_serial},
+        .env = {fixture,
+                env_series,
+                env_propose,
+                env_read,
+                env_ordinal,
+                env_clock,
+                env_refusal,
+                env_wall_ms,
+                env_compress_state,
+                env_wake,
+                env_foreign_ordinal,
+                env_vector,
+                env_removals_pending,
+                env_series_start,
+                env_format,
+                env_probe_keys,
+                env_holes_serial,
+                env_timer_ms,
+                env_timer_removals_serial,
+                env_has_timers},
         .cache_bytes_max = limits.cache_bytes_max ? limits.cache_bytes_max : 16 * MIB,
         .lag_events_max = limits.lag_events_max ? limits.lag_events_max : 1000000,
         .request_bytes_max = limits.request_bytes_max ? limits.request_bytes_max : 16 * MIB,
@@ -362,7 +510,7 @@ struct leader_fixture *fixture_new(struct leader_config limits)
 void fixture_free(struct leader_fixture *fixture)
 {
     leader_shut_down(fixture->leader);
-    for (unsigned which = 0; which < 2; which++) {
+    for (unsigned which = 0; which < READS_COUNT; which++) {
         fixture_answer_read(fixture, which, ERR_CLOSED);
         fixture_return_read(fixture, which);
     }
@@ -423,7 +571,7 @@ void fixture_settle_reads(struct leader_fixture *fixture)
         ck_assert_int_lt(turns, 10000);
         fixture->is_woken = false;
         leader_turn(fixture->leader);
-        for (unsigned which = 0; which < 2; which++) {
+        for (unsigned which = 0; which < READS_COUNT; which++) {
             fixture_answer_read(fixture, which, 0);
             fixture_return_read(fixture, which);
         }

@@ -8,6 +8,8 @@ enum {
     SERIES = SERIES_ACTOR_MIN,
     LOGGED_MAX = 16384,
     TEXT_BYTES_MAX = 24,
+    TIMERS_READ = 2, // its place in `reads`
+    READS_COUNT = 3,
 };
 
 #define PLAIN_NAME "/plain" // it has plain events, from `plain_ordinal` on
@@ -21,6 +23,11 @@ struct logged {
     struct event_number number;
     struct event_origin origin; // kind PRODUCER_NONE: it has none
     uint8_t producer[TEXT_BYTES_MAX];
+    bool is_set;               // of a timer
+    bool is_numbered;          // that timer
+    bool is_erased;            // that timer; the test sets it
+    enum timer_note_kind note; // 0: it is not a note
+    struct timer_place place;  // of a SET or a note
 };
 
 struct test_request {
@@ -58,8 +65,13 @@ struct leader_fixture {
     uint64_t plain_ordinal;
     uint64_t index_ordinal; // at most `ordinal`
 
-    struct read *reads[2]; // under way
-    bool is_answered[2];
+    uint64_t timer_ms;       // the time by which timers fire
+    uint64_t removal_serial; // of the last removal of timers, whose target is `erased_name`
+    const char *erased_name;
+    bool has_timers;
+
+    struct read *reads[READS_COUNT]; // under way
+    bool is_answered[READS_COUNT];
     uint32_t reads_count;   // ever
     uint32_t lookups_count; // of those reads
     bool is_index_lazy;     // it catches up as soon as a lookup waits for it

@@ -1,0 +1,217 @@
+// The parts of a transaction that set and cancel timers (docs/internals/decisions/13-timers.md).
+//
+// A new timer has the highest id so far, and its due time is raised to the position and to the
+// horizon of the running cycle. So its place is above every timer that has fired or is firing.
+//
+// A cancel looks its timer up like any row, and pins that row. A firing changes no row, because the
+// position tells whether a timer has fired since its lookup.
+
+#include "server/numbered/leader_step.h"
+
+enum {
+    NOTE_BYTES_MAX = TIMER_NOTE_BYTES_MAX - TIMER_TARGET_BYTES_MAX, // without a target
+    // A timer that is accepted must later fit into a request, with its key and a FIRED.
+    FIRING_SPARE_BYTES = NUMBERED_ATTRIBUTES_BYTES_MAX + NOTE_BYTES_MAX + SLOT_SWITCH_BYTES,
+};
+
+static uint64_t later_of(uint64_t a_ms, uint64_t b_ms)
+{
+    return a_ms > b_ms ? a_ms : b_ms;
+}
+
+static struct timer_place place_of_cancel(const struct leader_step *step)
+{
+    return (struct timer_place){step->row->timer.due_ms, part_timer_id(&step->step)};
+}
+
+// --- Judging -----------------------------------------------------------------------------------
+
+// A past time is raised to the present too, or the timer would count as overdue.
+static uint64_t earliest_due_ms(const struct leader *leader)
+{
+    const struct leader_env *env = &leader->config.env;
+    uint64_t passed_ms = later_of(leader->timers.position.due_ms, leader->firing.horizon_ms);
+    return later_of(passed_ms, env->timer_time_ms(env->context));
+}
+
+// Another node may show a timer before this node's log holds it. Returns false if the lookup came
+// too early, and repeats it as soon as the log has the timer.
+static bool has_sought_far_enough(struct leader *leader, const struct leader_step *step)
+{
+    struct cached_row *row = step->row;
+    const struct event_id id = part_timer_id(&step->step);
+    if (row->state != CACHED_KNOWN) {
+        return false;
+    }
+    if (row->timer.is_found || id.actor != leader->series.actor ||
+        id.counter <= row->timer.sought_to || id.counter > leader->series.head) {
+        return true;
+    }
+    if (leader_log_counter(leader) >= id.counter) {
+        row_cache_want_again(&leader->cache, row);
+    }
+    return false;
+}
+
+static void judge_cancel(const struct leader *leader, struct leader_step *step)
+{
+    const struct known_timer *timer = &step->row->timer;
+    bool waits = timer->is_found && !timer->is_cancelled &&
+                 timer_place_compare(place_of_cancel(step), leader->timers.position) > 0;
+    step->result.number = waits || timer->is_cancelled;
+    step->is_skipped = !waits || step->previous;
+}
+
+bool leader_timers_judge(struct leader *leader, struct leader_request *request)
+{
+    if (!leader->timers.is_loaded) {
+        return false;
+    }
+    if (request == &leader->firing.batch) {
+        leader_firing_judge(leader);
+        return true;
+    }
+    const uint64_t earliest_ms = earliest_due_ms(leader);
+    bool is_known = true;
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        struct leader_step *step = &request->plan[i];
+        const struct step *part = &step->step;
+        assert(part->kind != PART_FIRE);
+        if (part->kind == PART_TIMER) {
+            uint64_t due_ms =
+                part->time_ms != 0 ? part->time_ms : leader->slot.place.timestamp_ms + part->number;
+            step->result.time_ms = later_of(due_ms, earliest_ms);
+        } else if (part->kind == PART_CANCEL) {
+            is_known &= has_sought_far_enough(leader, step);
+            judge_cancel(leader, step);
+        }
+    }
+    return is_known;
+}
+
+// The first attempt has left each of these timers cancelled, or had come too late for it.
+void leader_timers_repeat(struct leader_request *request)
+{
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        const struct leader_step *step = &request->plan[i];
+        if (step->step.kind == PART_CANCEL) {
+            const struct step_result result = {.number = step->row->timer.is_cancelled};
+            step_result_encode(&result, request->results + (size_t)i * STEP_RESULT_LENGTH);
+        }
+    }
+}
+
+size_t leader_timers_room(const struct leader_request *request)
+{
+    size_t bytes = SLOT_SWITCH_BYTES; // before the notes
+    bool has_set = false;
+    bool is_after_set = false;
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        const struct leader_step *step = &request->plan[i];
+        const bool is_set = step->step.kind == PART_TIMER;
+        if (stores_note(step)) {
+            bytes += NOTE_BYTES_MAX + step->step.name.length;
+        } else if (step->events.length > 0) {
+            bytes += is_set ? step->step.count * TIMER_GROWTH_BYTES : 0;
+            bytes += is_set != is_after_set ? SLOT_SWITCH_BYTES : 0;
+            has_set |= is_set;
+            is_after_set = is_set;
+        }
+    }
+    return bytes + (has_set ? FIRING_SPARE_BYTES : 0);
+}
+
+// --- Applying ----------------------------------------------------------------------------------
+
+static int encode_sets(const struct leader_step *step, struct buffer *out)
+{
+    for (struct bytes rest = step->events; rest.length > 0;) {
+        struct event event;
+        event_next_trusted(&rest, &event);
+        int err = timer_set_append(out, &event, step->result.time_ms, step->row != NULL, NULL);
+        if (err) {
+            return err;
+        }
+    }
+    return 0;
+}
+
+static struct timer_note note_of(const struct leader *leader, const struct leader_step *step)
+{
+    if (step->step.kind == PART_FIRE) {
+        return (struct timer_note){.kind = TIMER_FIRED, .place = leader->firing.reached};
+    }
+    return (struct timer_note){
+        .kind = TIMER_CANCEL, .place = place_of_cancel(step), .target = step->step.name};
+}
+
+int leader_timers_encode(struct leader *leader, const struct leader_request *request,
+                         struct buffer *out)
+{
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        if (request->plan[i].step.kind == PART_TIMER && encode_sets(&request->plan[i], out)) {
+            return ERR_MEMORY;
+        }
+    }
+    size_t cancels = 0;
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        const struct leader_step *step = &request->plan[i];
+        if (!stores_note(step)) {
+            continue;
+        }
+        const struct timer_note note = note_of(leader, step);
+        if (timer_note_append(out, &note)) {
+            return ERR_MEMORY;
+        }
+        cancels += note.kind == TIMER_CANCEL && note.place.due_ms <= leader->firing.horizon_ms;
+    }
+    size_t late_bytes = cancels * sizeof(struct timer_place);
+    return cancels > 0 ? buffer_reserve(&leader->firing.late_cancels, late_bytes) : 0;
+}
+
+static void apply_set(struct leader *leader, const struct leader_step *step)
+{
+    struct term_timers *timers = &leader->timers;
+    if (step->result.time_ms < timers->next_due_ms) {
+        timers->next_due_ms = step->result.time_ms;
+    }
+    timers->last_record = slot_next_id(&leader->slot).counter - 1;
+    leader->timer_counts.set += step->step.count;
+}
+
+static void apply_note(struct leader *leader, const struct leader_step *step, struct bytes note)
+{
+    const uint64_t counter = slot_next_id(&leader->slot).counter;
+    slot_add_records(&leader->slot, note, 1, NULL);
+    if (step->step.kind == PART_FIRE) {
+        assert(timer_place_compare(leader->firing.reached, leader->timers.position) > 0);
+        leader->timers.position = leader->firing.reached;
+        return;
+    }
+    step->row->timer.is_cancelled = true;
+    row_cache_pin(&leader->cache, step->row, counter);
+    leader_firing_note_cancel(leader, place_of_cancel(step));
+    leader->timers.last_record = counter;
+    leader->timer_counts.cancelled++;
+}
+
+void leader_timers_apply(struct leader *leader, const struct leader_request *request,
+                         struct bytes notes)
+{
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        const struct leader_step *step = &request->plan[i];
+        if (stores_note(step)) {
+            apply_note(leader, step, take_events(&notes, 1));
+        } else if (step->step.kind == PART_TIMER) {
+            apply_set(leader, step);
+        } else if (step->step.kind == PART_FIRE && !step->is_skipped) {
+            leader->timer_counts.fired++;
+        }
+    }
+    assert(notes.length == 0);
+}
+
+struct timer_counts leader_timer_counts(const struct leader *leader)
+{
+    return leader->timer_counts;
+}
