@@ -56,6 +56,7 @@ unit_tests += {
       'subscription_event',
       'subscription_fold',
       'subscription_row',
+      'timer',
       'thin_chunk',
       'trimmed',
       'uuid',

@@ -71,7 +71,7 @@ def the_first_message_must_be_hello(folder):
 def unknown_messages_are_answered_and_the_connection_lives(folder):
     server = Server(folder)
     with Connection(server) as connection:
-        for kind in (0, 31, 64, 200, 70000, 2**63):
+        for kind in (0, 64, 129, 200, 70000, 2**63):
             reply = connection.ask(kind, "what", [1, {2: b"3"}])
             connection.expect_error(reply, wire.UNKNOWN_MESSAGE)
         connection.expect_alive()

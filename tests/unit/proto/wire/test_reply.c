@@ -125,7 +125,7 @@ static struct element_counts element_counts(struct bytes message)
     static const struct element_counts BY_KIND[UINT8_MAX + 1] = {
         [DELIVERY_MARK] = {5, 9},    [DELIVERY_END] = {5, 7},     [REPLY_SUBSCRIPTIONS] = {6, 8},
         [REPLY_SUBSCRIBED] = {3, 6}, [REPLY_STATUS] = {19, 21},   [REPLY_CLUSTER] = {21, 22},
-        [REPLY_NAMESPACES] = {5, 7}, [REPLY_NUMBERED] = {11, 12}, [REPLY_REMOVED] = {8, 9},
+        [REPLY_NAMESPACES] = {5, 7}, [REPLY_NUMBERED] = {11, 12}, [REPLY_REMOVED] = {8, 10},
         [REPLY_ERROR] = {5, 7},      [REPLY_HELLO] = {11, 12},    [REPLY_RETENTION] = {8, 9},
         [REPLY_PONG] = {3, 5},
     };

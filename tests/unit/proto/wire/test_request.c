@@ -217,7 +217,7 @@ static bool takes_further_elements(struct bytes message)
     ck_assert_int_eq(request_decode(message, &request, NULL), 0);
     if (request.kind == REQUEST_SUBSCRIPTIONS &&
         request.subscriptions.which <= SUBSCRIPTIONS_SHOW) {
-        return request.subscriptions.shows_backoff; // their last element
+        return request.subscriptions.shows_queue; // their last element
     }
     return has_all_elements(message) && !request_is_irreversible(&request);
 }
@@ -316,8 +316,8 @@ END_TEST
 START_TEST(unknown_kinds_are_told_with_their_id)
 {
     static const char *UNKNOWN[] = {
-        "92 00 07", "92 1f 07",           "92 20 07",         "93 3f 07 c0",
-        "92 41 07", "94 cc80 07 a161 80", "92 cd ffff cc 07", "92 cf ffffffffffffffff 07",
+        "92 00 07", "92 21 07",           "92 20 07",         "93 3f 07 c0",
+        "92 41 07", "94 cc81 07 a161 80", "92 cd ffff cc 07", "92 cf ffffffffffffffff 07",
     };
     for (size_t i = 0; i < sizeof UNKNOWN / sizeof UNKNOWN[0]; i++) {
         uint64_t id;
@@ -363,7 +363,7 @@ START_TEST(what_comes_from_a_later_version_is_unsupported)
         "95 0d 07 c0 a161 81 08 c3",       // marks
         "95 0d 07 c0 a161 81 02 92 06 01", // the last N
         "95 0d 07 c0 a161 81 0d 91 04",    // a kind of key
-        "97 10 07 c0 08 a0 a0 80",         // what to do with subscriptions
+        "97 10 07 c0 09 a0 a0 80",         // what to do with subscriptions
         "97 10 07 c0 00 a0 a0 81 05 01",   // a consumer's option
         "97 10 07 c0 00 a0 a0 81 0a c3",   // the same
     };
