@@ -263,6 +263,7 @@ integration_tests = {
   },
   'timers': {
     'timers_cli': 180,
+    'timers_firing': 300,
     'timers_http': 180,
     'timers_reach': 300,
   },

@@ -1,0 +1,331 @@
+#!/usr/bin/env python3
+"""Timers fire exactly once and in order, through kills, outages, wrong clocks and a full disk."""
+
+import concurrent.futures
+import itertools
+import json
+import os
+import random
+from http.client import HTTPException
+
+from harness import metrics
+from harness.backups import run_restore
+from harness.cluster import Cluster, Member
+from harness.http_requests import ask, post
+from harness.redis_cluster import leader_and_followers
+from harness.sick_node import adjustable_env, set_clock_offset
+from harness.small_disk import fill_with_file, small_disk
+from harness.weir_test import (
+    Server,
+    expect,
+    expect_equal,
+    main,
+    slow_test,
+    test,
+    test_seed,
+    wait_until,
+)
+from timer_tools import await_events, set_timer, transact, waiting
+
+HOUR = 3600
+PATIENCE = 60  # seconds
+
+
+def with_clock(node):
+    node.env = adjustable_env(node.folder)
+    return node
+
+
+def move_clocks(nodes, seconds):
+    for node in nodes:
+        set_clock_offset(node.env, seconds)
+
+
+def adjustable_cluster(folder):
+    cluster = Cluster(folder, 3, start=False)
+    for node in cluster.nodes.values():
+        with_clock(node)
+    return cluster
+
+
+def timer_part(name, delay, data):
+    return {"namespace": name, "delay": delay, "expect": "any", "events": [{"data": data}]}
+
+
+def set_timers(node, delays, name="/a"):
+    """Sets a numbered timer for each delay, and returns them."""
+    parts = [timer_part(name, delay, str(i)) for i, delay in enumerate(delays)]
+    return transact(node, parts)["parts"]
+
+
+def expect_fired(node, timers, name="/a"):
+    """Exactly these timers have fired, in the order of their places, and none of them early."""
+    timers = sorted(timers, key=lambda timer: (timer["due"], timer["timer"]))
+    wait_until(lambda: len(node.events("-n", name)) >= len(timers), "all events", PATIENCE)
+    events = node.events("-n", name)
+    expect_equal([e["attributes"]["timer"] for e in events], [t["timer"] for t in timers])
+    expect_equal([e["number"] for e in events], list(range(1, len(timers) + 1)), "numbers")
+    early = [(e, t) for e, t in zip(events, timers) if e["timestamp"] < t["due"]]
+    expect(not early, "timers have fired early", early[:3])
+
+
+def await_alarm(node, *words):
+    """Without words, waits until the alarm has ended."""
+
+    def is_as_expected():
+        texts = [a["text"] for a in node.alarms() if a["code"] == "timers_overdue"]
+        return any(all(word in text for word in words) for text in texts) if words else not texts
+
+    wait_until(is_as_expected, f"timers_overdue with {words}", PATIENCE)
+
+
+def transact_anywhere(nodes, parts, key):
+    """Repeats a transaction until some node answers it."""
+    turns = itertools.cycle(nodes)
+
+    def attempt():
+        headers = {"Idempotency-Key": key, "Content-Type": "application/json"}
+        try:
+            answer = ask(next(turns), "POST", "/transactions", json.dumps(parts), headers, None)
+        except (OSError, HTTPException):
+            return None
+        expect(answer.status in (200, 201) or answer.status >= 500, "refused", answer)
+        return answer.status < 300 and answer.json()
+
+    return wait_until(attempt, "an answer", PATIENCE)
+
+
+def fire_under_kills(folder, kills):
+    rng = random.Random(test_seed(1))
+    with Cluster(folder, 3) as cluster:
+        timers = []
+        for _ in range(kills):
+            leader, *others = leader_and_followers(cluster)
+            fired = metrics.scrape(leader)["weir_timers_fired_total"]
+            timers += set_timers(others[0], [f"{rng.randrange(1, 2500)}ms" for _ in range(1500)])
+            enough = fired + rng.randrange(1, 300)
+            wait_until(
+                lambda node=leader, count=enough: (
+                    metrics.scrape(node)["weir_timers_fired_total"] >= count
+                ),
+                "the first firings",
+            )
+            leader.kill()
+            key = f"after {len(timers)}"
+            transact_anywhere(others, [timer_part("/b", "1ms", key)], key)
+            leader.start()
+            cluster.wait_ready()
+        for node in cluster.nodes.values():
+            expect_fired(node, timers)
+            expect_equal(len(await_events(node, "/b", kills)), kills, "timers with keys")
+        cluster.wait_equal()
+        cluster.check_same_events()
+
+
+@test
+def timers_fire_once_and_in_order_although_the_leader_is_killed(folder):
+    fire_under_kills(folder, 1)
+
+
+@slow_test
+def timers_fire_once_and_in_order_under_many_kills_of_the_leader(folder):
+    fire_under_kills(folder, 10)
+
+
+@test
+def timers_raise_the_alarm_in_an_outage_and_catch_up_after_it(folder):
+    with adjustable_cluster(folder) as cluster:
+        cluster.start()
+        leader, *others = leader_and_followers(cluster)
+        timers = set_timers(leader, [f"{minutes}m" for minutes in range(50, 10, -1)])
+        cluster.wait_equal()
+        for node in cluster.nodes.values():
+            node.stop(30)
+        move_clocks(cluster.nodes.values(), HOUR)
+        others[0].start()
+        await_alarm(others[0], "due for over a minute", "voters")
+        expect(metrics.scrape(others[0])["weir_timers_overdue_seconds"] > 48 * 60, "the metric")
+        expect_equal(others[0].events("-n", "/a"), [])
+        others[1].start()
+        expect_fired(others[0], timers)
+        await_alarm(others[0])
+        metrics.wait_for(others[0], {"weir_timers_overdue_seconds": 0})
+        expect_fired(leader.start(), timers)
+
+
+@test
+def a_restarted_node_trusts_the_time_of_its_last_timer_and_catches_up(folder):
+    node = with_clock(Member(folder)).start()
+    node.produce("/plain", "x")
+    timers = set_timers(node, ["0s"])
+    expect_fired(node, timers)
+    for hours in (20, 40, 60):
+        timers += set_timers(node, [f"{19 * HOUR - n}s" for n in range(5000)])
+        node.kill()
+        move_clocks([node], hours * HOUR)
+        expect_fired(node.start(), timers)
+    counts = {"weir_timers_fired_total": 5000, "weir_timers_set_total": 0}
+    metrics.wait_for(node, counts)
+
+
+@test
+def after_a_day_of_silence_a_lone_node_doubts_its_clock(folder):
+    node = with_clock(Member(folder)).start()
+    timers = set_timers(node, ["1h"])
+    node.stop()
+    move_clocks([node], 48 * HOUR)
+    await_alarm(node.start(), "clock_jump")
+    wait_until(lambda: node.has_alarm("clock_jump"), "the alarm that it names")
+    expect_equal(node.events(), [])
+    move_clocks([node], 2 * HOUR)
+    expect_fired(node, timers)
+
+
+@test
+def one_fast_clock_fires_nothing(folder):
+    with adjustable_cluster(folder) as cluster:
+        cluster.start()
+        nodes = leader_and_followers(cluster)
+        later = set_timers(nodes[0], ["30m"])
+        probes = []
+        for node in nodes:
+            move_clocks([node], HOUR)
+            wait_until(lambda fast=node: fast.has_alarm("clock_skew"), "the alarm", PATIENCE)
+            probes += set_timers(node, ["100ms"])
+            expect_fired(node, probes)
+            move_clocks([node], 0)
+            wait_until(lambda fast=node: not fast.has_alarm("clock_skew"), "its end", PATIENCE)
+        expect_equal([timer["id"] for timer in waiting(nodes[0])], [later[0]["timer"]])
+
+
+@test
+def one_slow_clock_delays_timers_and_the_alarm_says_so(folder):
+    with adjustable_cluster(folder) as cluster:
+        cluster.start()
+        nodes = leader_and_followers(cluster)
+        timers = set_timers(nodes[0], ["30m"])
+        move_clocks(nodes[:2], HOUR)
+        await_alarm(nodes[0], "lowest clock")
+        expect_equal(nodes[0].events("-n", "/a"), [])
+        move_clocks(nodes, HOUR)
+        expect_fired(nodes[2], timers)
+
+
+@test
+def new_timers_are_late_and_not_lost_after_the_clock_was_ahead(folder):
+    node = with_clock(Member(folder)).start()
+    move_clocks([node], HOUR)
+    timers = set_timers(node, ["0s"])
+    expect_fired(node, timers)
+    move_clocks([node], 0)
+    await_alarm(node.restart(), "ahead of the clock")
+    timers += set_timers(node, ["1s"])
+    expect_equal(timers[1]["due"], timers[0]["due"], "the due time in the answer")
+    expect_equal(len(node.events()), 1, "events")
+    move_clocks([node], 2 * HOUR)
+    expect_fired(node, timers)
+    await_alarm(node)
+
+
+@test
+def a_cancel_that_races_with_the_firing_tells_the_truth(folder):
+    def race(node):
+        """Each delay follows the last outcome, so the cancels stay close to the firing."""
+        kept, delay_ms, outcomes = [], 8, []
+        while outcomes.count(True) < 60 or outcomes.count(False) < 60:
+            expect(len(outcomes) < 20000, "the cancels never meet the firing")
+            timers = set_timers(node, [f"{delay_ms + n}ms" for n in range(8)])
+            parts = [{"namespace": "/a", "cancel": timer["timer"]} for timer in timers]
+            answers = [p["cancelled"] for p in transact(node, parts, None)["parts"]]
+            kept += [timer for timer, is_cancelled in zip(timers, answers) if not is_cancelled]
+            delay_ms = delay_ms * 3 // 4 if all(answers) else delay_ms + 1 + delay_ms // 4
+            outcomes += answers
+        return kept, outcomes.count(True)
+
+    with Cluster(folder, 3) as cluster, concurrent.futures.ThreadPoolExecutor(6) as pool:
+        nodes = leader_and_followers(cluster)
+        results = list(pool.map(race, nodes * 2))
+        timers = [timer for kept, _ in results for timer in kept]
+        timers += set_timers(nodes[0], ["1s"])
+        expect_fired(nodes[1], timers)
+        expect_equal(waiting(nodes[1]), [])
+        cancelled = sum(count for _, count in results)
+        metrics.wait_for(nodes[0], {"weir_timers_cancelled_total": cancelled})
+
+
+@test
+def removing_some_targets_while_their_timers_fire_leaves_all_others(folder):
+    node = Server(folder)
+    kept = []
+    for number in range(30):
+        names = ["/a", f"/gone/{number}"] * 100
+        parts = [timer_part(name, f"{i // 2}ms", "x") for i, name in enumerate(names)]
+        kept += transact(node, parts)["parts"][::2]
+        node.weir("rm", "-n", names[1], "--yes")
+        expect_equal(waiting(node, f"namespace={names[1]}"), [])
+    expect_fired(node, kept)
+
+
+@test
+def timers_wait_while_the_disk_is_full(folder):
+    with small_disk(folder, 64) as disk:
+        node = Member(disk)
+        node.env = adjustable_env(folder)
+        timers = set_timers(node.start(), ["20m", "10m"])
+        fill_with_file(node, disk)
+        post(node, "/events/a?delay=1s", status=507)
+        ask(node, "DELETE", f"/timers/{timers[0]['timer']}", status=507)
+        move_clocks([node], HOUR)
+        await_alarm(node, "due for over a minute", "full")
+        expect_equal((node.events("-n", "/a"), len(waiting(node))), ([], 2))
+        os.remove(os.path.join(disk, "filler"))
+        expect_fired(node, timers)
+        await_alarm(node)
+
+
+@test
+def a_restored_node_fires_without_any_request(folder):
+    original = Server(folder)
+    timers = set_timers(original, ["0s"])
+    expect_fired(original, timers)
+    timers += set_timers(original, ["10m"])
+    location = os.path.join(folder, "backup")
+    original.weir("backup", location)
+    restored = with_clock(Member(os.path.join(folder, "restored")))
+    run_restore(location, restored.data)
+    move_clocks([restored], HOUR)
+    expect_fired(restored.start(), timers)
+
+
+@test
+def a_transaction_of_the_most_parts_may_alternate_between_events_and_timers(folder):
+    order = {"namespace": "/orders", "expect": "any", "events": [{"data": "x"}]}
+    with Cluster(folder, 3) as cluster:
+        nodes = leader_and_followers(cluster)
+        parts = transact(nodes[1], [order, timer_part("/a", "1ms", "x")] * 8192)["parts"]
+        expect_fired(nodes[2], parts[1::2])
+        orders = [event["id"] for event in nodes[2].events("-n", "/orders")]
+        expect_equal(orders, [part["id"] for part in parts[::2]])
+        cluster.wait_equal()
+
+
+@test
+def the_largest_timer_that_is_accepted_can_fire_after_small_ones(folder):
+    node = Member(folder)
+    node.env = {**adjustable_env(folder), "WEIR_MAX_EVENT_BYTES": str(16 << 20)}
+    node.memory = 512
+    set_timer(node.start(), "/a", "small", "delay=1m")
+    headers = {"Idempotency-Key": "k"}
+    for length in range(14 << 20, 0, -256):
+        answer = post(node, "/events/a?delay=2m&ttl=1d", b"x" * length, headers, None)
+        if answer.status != 413:
+            break
+    expect(answer.status == 201 and length > (14 << 20) - 4096, "the limit", length, answer)
+    set_timer(node, "/a", "last", "delay=3m")
+    move_clocks([node], HOUR)
+    wait_until(lambda: not waiting(node), "the firings", PATIENCE)
+    expect_equal([len(event["data"]) for event in node.events()], [5, length, 4])
+
+
+if __name__ == "__main__":
+    main()
