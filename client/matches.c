@@ -27,7 +27,7 @@ size_t matches_length(struct wanted_attributes wanted)
     return length;
 }
 
-static struct bytes keep(struct buffer *texts, struct weir_bytes text)
+static struct bytes keep_text(struct buffer *texts, struct weir_bytes text)
 {
     size_t at = texts->length;
     assert(text.length <= texts->capacity - at);
@@ -41,8 +41,8 @@ uint32_t matches_keep(struct wanted_attributes wanted, struct buffer *texts,
 {
     uint32_t count = (uint32_t)(wanted.all_count + wanted.any_count);
     for (uint32_t i = 0; i < count; i++) {
-        matches_out[i].name = keep(texts, attribute_at(wanted, i)->key);
-        matches_out[i].value = keep(texts, attribute_at(wanted, i)->value);
+        matches_out[i].name = keep_text(texts, attribute_at(wanted, i)->key);
+        matches_out[i].value = keep_text(texts, attribute_at(wanted, i)->value);
         matches_out[i].is_any = i >= wanted.all_count;
     }
     return count;

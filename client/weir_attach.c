@@ -118,7 +118,10 @@ static int end_call(struct weir *weir, struct standing *standing, struct event_i
     return 0;
 }
 
-int weir_ack(struct weir *weir, uint64_t number, struct weir_id id)
+enum verdict { VERDICT_ACK, VERDICT_NACK, VERDICT_PARK };
+
+static int settle_event(struct weir *weir, uint64_t number, struct weir_id id, enum verdict verdict,
+                        uint32_t delay_ms, const char *reason)
 {
     struct standing *standing;
     struct event_id event;
@@ -126,11 +129,19 @@ int weir_ack(struct weir *weir, uint64_t number, struct weir_id id)
     if (err != 0) {
         return err;
     }
-    err = acks_add(&standing->attachment->acks, event, weir->now);
+    struct acks *acks = &standing->attachment->acks;
+    err = verdict == VERDICT_ACK
+              ? acks_add(acks, event, weir->now)
+              : acks_refuse(acks, event, delay_ms, verdict == VERDICT_PARK, reason, weir->now);
     if (err == 0) {
         handed_remove(&standing->attachment->handed, event);
     }
     return end_call(weir, standing, event, err);
+}
+
+int weir_ack(struct weir *weir, uint64_t number, struct weir_id id)
+{
+    return settle_event(weir, number, id, VERDICT_ACK, 0, NULL);
 }
 
 int weir_ack_up_to(struct weir *weir, uint64_t number, struct weir_id id)
@@ -154,31 +165,15 @@ int weir_ack_up_to(struct weir *weir, uint64_t number, struct weir_id id)
     return end_call(weir, standing, event, err);
 }
 
-static int refuse(struct weir *weir, uint64_t number, struct weir_id id, uint32_t delay_ms,
-                  bool parks, const char *reason)
-{
-    struct standing *standing;
-    struct event_id event;
-    int err = take_call(weir, number, id, &standing, &event);
-    if (err != 0) {
-        return err;
-    }
-    err = acks_refuse(&standing->attachment->acks, event, delay_ms, parks, reason, weir->now);
-    if (err == 0) {
-        handed_remove(&standing->attachment->handed, event);
-    }
-    return end_call(weir, standing, event, err);
-}
-
 int weir_nack(struct weir *weir, uint64_t number, struct weir_id id, uint32_t delay_ms,
               const char *reason)
 {
-    return refuse(weir, number, id, delay_ms, false, reason);
+    return settle_event(weir, number, id, VERDICT_NACK, delay_ms, reason);
 }
 
 int weir_park(struct weir *weir, uint64_t number, struct weir_id id, const char *reason)
 {
-    return refuse(weir, number, id, 0, true, reason);
+    return settle_event(weir, number, id, VERDICT_PARK, 0, reason);
 }
 
 int weir_extend(struct weir *weir, uint64_t number, struct weir_id id)

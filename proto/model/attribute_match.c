@@ -101,7 +101,7 @@ struct shown {
     char text[SHOWN_BYTES_MAX + sizeof "..."];
 };
 
-static struct shown show(struct bytes bytes)
+static struct shown show_bytes(struct bytes bytes)
 {
     struct shown shown = {0};
     for (size_t i = 0; i < bytes.length && i < SHOWN_BYTES_MAX; i++) {
@@ -122,8 +122,8 @@ bool attribute_matches_conflict(const struct attribute_match *matches, uint32_t 
                 bytes_equal(first->value, later->value)) {
                 continue;
             }
-            const struct shown name = show(first->name);
-            const struct shown values[] = {show(first->value), show(later->value)};
+            const struct shown name = show_bytes(first->name);
+            const struct shown values[] = {show_bytes(first->value), show_bytes(later->value)};
             reason_set(warning, 0, "an event must have both %s=%s and %s=%s; for either, use %s",
                        name.text, values[0].text, name.text, values[1].text, any_option);
             return true;

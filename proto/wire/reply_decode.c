@@ -363,6 +363,8 @@ static void unpack_other(struct unpack *unpack, struct reply *reply)
         unpack_taken(unpack, &reply->taken);
     } else if (reply->kind == REPLY_PENDING) {
         unpack_pending(unpack, &reply->pending);
+    } else if (reply->kind == REPLY_ACKED) {
+        reply->acked.count = unpack_u64(unpack, "count");
     } else if (reply->kind == REPLY_SETTLED) {
         reply->settled.outcomes = unpack_bin(unpack, "outcomes");
     } else if (reply->kind == REPLY_TIMERS) {
@@ -421,10 +423,8 @@ static void unpack_elements(struct unpack *unpack, struct reply *reply)
     case REPLY_SETTLED:
     case REPLY_PENDING:
     case REPLY_TIMERS:
-        unpack_other(unpack, reply);
-        return;
     case REPLY_ACKED:
-        reply->acked.count = unpack_u64(unpack, "count");
+        unpack_other(unpack, reply);
         return;
     case REPLY_SUBSCRIPTIONS:
         unpack_subscriptions(unpack, reply);

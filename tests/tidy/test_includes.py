@@ -139,6 +139,7 @@ TABLE = {
     + ["proto/model/number_range.h"]  # notices name numbers
     + ["proto/model/gone_doubt.h", "proto/model/gone_notice.h"]  # and causes, as a node does
     + ["proto/model/numbered.h"]  # the cursor of a barrier
+    + ["proto/model/attribute_match.h"]  # --attr and --attr-any
     + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # positions are checked
     "client-cli/follow": COMMAND
     + ["proto/model/retry_backoff.h"]  # the pauses between attempts

@@ -179,9 +179,9 @@ static struct duration nack_pause(const struct group *group, const struct segmen
     return delay.ns == duration_ms(NACK_AT_ONCE_MS).ns ? duration_ms(0) : delay;
 }
 
-static enum group_ack_result refuse(struct group *group, consumer_id id,
-                                    const struct done_range *range, struct duration delay,
-                                    bool is_hopeless, struct bytes text, struct instant now)
+static enum group_ack_result refuse_range(struct group *group, consumer_id id,
+                                          const struct done_range *range, struct duration delay,
+                                          bool is_hopeless, struct bytes text, struct instant now)
 {
     struct consumer *consumer = consumer_find(group, id);
     uint64_t at;
@@ -237,14 +237,14 @@ enum group_ack_result group_nack(struct group *group, consumer_id id,
                                  const struct done_range *range, struct duration delay,
                                  struct bytes reason, struct instant now)
 {
-    return refuse(group, id, range, delay, false, reason, now);
+    return refuse_range(group, id, range, delay, false, reason, now);
 }
 
 enum group_ack_result group_give_up(struct group *group, consumer_id id,
                                     const struct done_range *range, struct bytes reason,
                                     struct instant now)
 {
-    return refuse(group, id, range, duration_ms(0), true, reason, now);
+    return refuse_range(group, id, range, duration_ms(0), true, reason, now);
 }
 
 static void wait_again(struct group *group, struct segment *segment, struct instant now)

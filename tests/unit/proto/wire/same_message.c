@@ -690,6 +690,8 @@ static void assert_same_other_reply(const struct reply *a, const struct reply *b
         assert_same_taken(&a->taken, &b->taken);
     } else if (a->kind == REPLY_PENDING) {
         assert_same_pending_reply(&a->pending, &b->pending);
+    } else if (a->kind == REPLY_SUBSCRIPTIONS) {
+        assert_same_subscriptions_reply(a, b);
     } else if (a->kind == REPLY_ACKED) {
         ck_assert_uint_eq(a->acked.count, b->acked.count);
     } else if (a->kind == REPLY_TIMERS) {
@@ -759,10 +761,8 @@ static void assert_same_reply_fields(const struct reply *a, const struct reply *
     case REPLY_SETTLED:
     case REPLY_PENDING:
     case REPLY_TIMERS:
-        assert_same_other_reply(a, b);
-        return;
     case REPLY_SUBSCRIPTIONS:
-        assert_same_subscriptions_reply(a, b);
+        assert_same_other_reply(a, b);
         return;
     case DELIVERY_ASSIGNED:
     case DELIVERY_ASSIGNED_CHUNKS:

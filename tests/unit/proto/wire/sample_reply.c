@@ -242,6 +242,8 @@ static void sample_other_reply(struct sample *sample, struct reply *reply_out)
     } else if (reply_out->kind == REPLY_TIMERS) {
         reply_out->timers.rows = bytes_up_to(sample, 65536);
         reply_out->timers.next = bytes_up_to(sample, 300);
+    } else if (reply_out->kind == REPLY_ACKED) {
+        reply_out->acked.count = number(sample, 64);
     } else if (reply_out->kind == REPLY_SETTLED) {
         reply_out->settled.outcomes = bytes_up_to(sample, 300);
     } else {
@@ -293,6 +295,7 @@ static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
     case REPLY_REMOVED:
     case REPLY_RETENTION:
     case REPLY_TAKEN:
+    case REPLY_ACKED:
     case REPLY_SETTLED:
     case REPLY_PENDING:
     case REPLY_TIMERS:
@@ -306,9 +309,6 @@ static void sample_reply_fields(struct sample *sample, enum reply_kind kind,
         return;
     case REPLY_ATTACHED:
         sample_attached(sample, &reply_out->attached);
-        return;
-    case REPLY_ACKED:
-        reply_out->acked.count = number(sample, 64);
         return;
     case REPLY_SUBSCRIPTIONS:
         sample_subscriptions_reply(sample, reply_out);
