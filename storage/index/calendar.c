@@ -51,7 +51,7 @@ static void key_add_id(struct row_key *key, struct event_id id)
     key->length += EVENT_ID_KEY_LENGTH;
 }
 
-static struct event_id invert(struct event_id id)
+static struct event_id invert_id(struct event_id id)
 {
     return (struct event_id){.counter = ~id.counter, .actor = (uint16_t)~id.actor};
 }
@@ -79,8 +79,8 @@ static void key_of_cancels(struct row_key *key, struct event_id timer)
 
 // --- Writing -----------------------------------------------------------------------------------
 
-static int put(struct index *index, const struct row_key *key, struct bytes fields,
-               struct bytes target)
+static int put_row(struct index *index, const struct row_key *key, struct bytes fields,
+                   struct bytes target)
 {
     uint8_t value[VALUE_BYTES_MAX];
     uint8_t *end = put_bytes(put_bytes(value, fields), target);
@@ -97,13 +97,13 @@ int calendar_put_set(struct index *index, const struct timer_row *timer, uint64_
     struct row_key key;
     key_of_place(&key, none, timer->place);
     key.bytes[key.length++] = KIND_SET;
-    int err = put(index, &key, bytes_of(fields, sizeof fields), timer->event.name);
+    int err = put_row(index, &key, bytes_of(fields, sizeof fields), timer->event.name);
     if (err) {
         return err;
     }
     key_of_place(&key, timer->event.name, timer->place);
     key.bytes[key.length++] = KIND_SET;
-    return put(index, &key, bytes_of(fields, sizeof fields), none);
+    return put_row(index, &key, bytes_of(fields, sizeof fields), none);
 }
 
 static int put_cancel(struct index *index, const struct timer_note *note, struct event_id id)
@@ -115,7 +115,7 @@ static int put_cancel(struct index *index, const struct timer_note *note, struct
         key_of_place(&key, targets[i], note->place);
         key.bytes[key.length++] = KIND_CANCEL;
         key_add_id(&key, id);
-        int err = put(index, &key, none, none);
+        int err = put_row(index, &key, none, none);
         if (err) {
             return err;
         }
@@ -124,7 +124,7 @@ static int put_cancel(struct index *index, const struct timer_note *note, struct
     store_be64(due, note->place.due_ms);
     key_of_cancels(&key, note->place.id);
     key_add_id(&key, id);
-    return put(index, &key, bytes_of(due, sizeof due), note->target);
+    return put_row(index, &key, bytes_of(due, sizeof due), note->target);
 }
 
 int calendar_put_note(struct index *index, const struct timer_note *note, struct event_id id)
@@ -136,18 +136,18 @@ int calendar_put_note(struct index *index, const struct timer_note *note, struct
     timer_place_encode(note->place, position);
     struct row_key key;
     key_begin(&key, 'f');
-    key_add_id(&key, invert(id));
-    return put(index, &key, bytes_of(position, sizeof position), bytes_of("", 0));
+    key_add_id(&key, invert_id(id));
+    return put_row(index, &key, bytes_of(position, sizeof position), bytes_of("", 0));
 }
 
 // --- Reading -----------------------------------------------------------------------------------
 
-static bool sees(const struct row_reader *reader, struct event_id record)
+static bool sees_record(const struct row_reader *reader, struct event_id record)
 {
     return record.counter <= row_reader_counter_max(reader, record.actor);
 }
 
-static int seek(struct row_reader *reader, const struct row_key *key)
+static int seek_key(struct row_reader *reader, const struct row_key *key)
 {
     int err = row_reader_prepare(reader);
     if (err == 0) {
@@ -177,7 +177,7 @@ int calendar_walk_begin(struct calendar_walk *walk, struct row_reader *reader, s
     walk->target = target;
     walk->passed = after;
     key_of_place(&walk->key, target, after);
-    return seek(reader, &walk->key);
+    return seek_key(reader, &walk->key);
 }
 
 static int entry_decode(const struct calendar_walk *walk, struct bytes suffix, struct bytes value,
@@ -215,7 +215,8 @@ int calendar_walk_peek(struct calendar_walk *walk, struct calendar_entry *entry_
         if (entry_decode(walk, suffix, value, entry_out, &record)) {
             return ERR_CORRUPT;
         }
-        if (timer_place_compare(entry_out->place, walk->passed) > 0 && sees(walk->reader, record)) {
+        if (timer_place_compare(entry_out->place, walk->passed) > 0 &&
+            sees_record(walk->reader, record)) {
             return 0;
         }
         disk_iterator_next(walk->reader->iterator);
@@ -230,12 +231,12 @@ int calendar_find_cancel(struct row_reader *reader, struct event_id timer,
     struct bytes suffix;
     struct bytes value;
     key_of_cancels(&key, timer);
-    int result = seek(reader, &key);
+    int result = seek_key(reader, &key);
     while (result == 0 && (result = row_at(reader, &key, &suffix, &value)) == 0) {
         if (suffix.length != EVENT_ID_KEY_LENGTH || value.length <= 8) {
             return ERR_CORRUPT;
         }
-        if (sees(reader, event_id_decode_key(suffix.data))) {
+        if (sees_record(reader, event_id_decode_key(suffix.data))) {
             *cancel_out = (struct timer_note){.kind = TIMER_CANCEL,
                                               .place = {load_be64(value.data), timer},
                                               .target = bytes_of(value.data + 8, value.length - 8)};
@@ -278,14 +279,14 @@ int row_reader_timer_position(struct row_reader *reader, const struct version_ve
     inside = inside ? inside : &reader->watermark.vector;
     *position_out = (struct timer_place){0};
     key_begin(&key, 'f');
-    key_add_id(&key, invert((struct event_id){highest_counter(reader, inside), UINT16_MAX}));
-    int result = seek(reader, &key);
+    key_add_id(&key, invert_id((struct event_id){highest_counter(reader, inside), UINT16_MAX}));
+    int result = seek_key(reader, &key);
     while (result == 0 && (result = row_at(reader, &key, &suffix, &value)) == 0) {
         if (suffix.length != EVENT_ID_KEY_LENGTH || value.length != TIMER_PLACE_LENGTH) {
             return ERR_CORRUPT;
         }
-        const struct event_id record = invert(event_id_decode_key(suffix.data));
-        if (sees(reader, record) && version_vector_covers(inside, record)) {
+        const struct event_id record = invert_id(event_id_decode_key(suffix.data));
+        if (sees_record(reader, record) && version_vector_covers(inside, record)) {
             *position_out = timer_place_decode(value.data);
             return 0;
         }

@@ -157,7 +157,7 @@ struct wanted_set {
     size_t row_length;
 };
 
-struct listing {
+struct timer_listing {
     struct timers_query *query;
     const struct filter *filter; // may be NULL
     uint64_t until_ms;
@@ -177,7 +177,7 @@ static bool is_listed(const struct filter *filter, struct bytes target)
 }
 
 // Passes places until their timers would fill the answer. Sets `has_more` and `next_due_ms`.
-static int gather(struct listing *listing)
+static int gather_places(struct timer_listing *listing)
 {
     struct timers_query *query = listing->query;
     struct calendar_entry entry;
@@ -217,7 +217,7 @@ static int compare_places(const void *a, const void *b)
                                ((const struct wanted_set *)b)->place);
 }
 
-static int load_row(struct listing *listing, struct wanted_set *set)
+static int load_row(struct timer_listing *listing, struct wanted_set *set)
 {
     struct timer_row row;
     int result = load_set(listing->loader, set->place.id, set->first, &row);
@@ -235,7 +235,7 @@ static int load_row(struct listing *listing, struct wanted_set *set)
 }
 
 // Appends the rows of the gathered timers that are not erased.
-static int add_rows(struct listing *listing)
+static int add_rows(struct timer_listing *listing)
 {
     struct wanted_set *sets = (void *)listing->wanted.data;
     const size_t count = listing->wanted.length / sizeof *sets;
@@ -261,14 +261,14 @@ static int add_rows(struct listing *listing)
 }
 
 // Erased timers leave room in the answer, so another batch follows until one gathers nothing.
-static int list_timers(struct listing *listing, struct row_reader *reader, struct bytes target,
-                       struct timer_place after)
+static int list_timers(struct timer_listing *listing, struct row_reader *reader,
+                       struct bytes target, struct timer_place after)
 {
     struct timers_query *query = listing->query;
     after = timer_place_compare(after, query->position) > 0 ? after : query->position;
     int err = calendar_walk_begin(&listing->walk, reader, target, after);
     for (bool goes_on = true; err == 0 && goes_on;) {
-        err = gather(listing);
+        err = gather_places(listing);
         if (err == 0) {
             err = add_rows(listing);
         }
@@ -285,7 +285,7 @@ static int read_page(struct set_loader *loader, struct row_reader *reader,
                      struct timers_query *query)
 {
     const struct filter *filter = loader->read->filter;
-    struct listing listing = {
+    struct timer_listing listing = {
         .query = query, .filter = filter, .until_ms = UINT64_MAX, .loader = loader};
     if (query->from.length != 0 && query->from.length != TIMER_PLACE_LENGTH) {
         return reason_set(&loader->read->reason, ERR_INVALID,
@@ -316,7 +316,8 @@ static int answer_query(struct set_loader *loader, struct row_reader *reader,
         return read_page(loader, reader, query);
     }
     if (query->kind == TIMERS_DUE) {
-        struct listing listing = {.query = query, .until_ms = query->until_ms, .loader = loader};
+        struct timer_listing listing = {
+            .query = query, .until_ms = query->until_ms, .loader = loader};
         return list_timers(&listing, reader, (struct bytes){0}, query->after);
     }
     struct timer_row timer;

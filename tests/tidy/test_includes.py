@@ -52,13 +52,15 @@ TABLE = {
     "storage/causal": MODEL,
     "storage/commit": PART_OF_LOG
     + ["storage/indexer/indexer.h", "storage/causal/holdback.h", "storage/causal/relayed_events.h"]
-    + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "ttl_list"),
+    + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "timer_lists", "ttl_list"),
     "storage/indexer": PART_OF_LOG + ["storage/read/readers.h"] + removal("gone"),
     "storage/read": PART_OF_LOG
     + ["storage/indexer/indexer.h", "storage/read.h"]
+    + ["storage/index/calendar.h", "storage/timers_query.h"]
     + removal("expired", "gone", "gone_notice", "gone_records", "hidden", "pattern_skip")
     + removal("ttl_list"),
     "storage/removal": PART_OF_LOG
+    + ["storage/index/calendar.h"]  # the names under which the index has timers
     + ["storage/indexer/indexer.h", "storage/read/index_choice.h", "storage/read/passage.h"],
     "storage/disk": BASE,
     "storage/index": MODEL
@@ -84,6 +86,7 @@ TABLE = {
     + ["storage/store.h", "storage/removal/expired.h", "replication/replica.h", "server/session/"]
     + ["replication/fitness.h"]  # a node with a forked branch removes nothing
     + ["server/durable/progress.h"]  # policies ask what the subscriptions have finished
+    + ["storage/timers_query.h"]  # a removal counts the timers that it takes
     + ["storage/row_lookup.h"],  # a removal asks whether a namespace exists
     "server/cluster": MODEL
     + [
