@@ -19,6 +19,7 @@ void accumulator_deinit(struct accumulator *added)
 void accumulator_clear(struct accumulator *added)
 {
     added->events_count = 0;
+    added->timer_records = 0;
     added->chunks_count = 0;
     added->is_window_full = false;
 }

@@ -85,6 +85,7 @@ struct accumulator {
     size_t events_capacity;
     size_t chunks_count;
     size_t chunks_capacity;
+    size_t timer_records;
     uint64_t ordinal;
     struct version_vector vector;
     bool is_window_full; // the last chunk ends its window

@@ -243,6 +243,7 @@ static int add_system_event(struct index *index, const struct chunk_header *head
         return 0;
     }
     note_chunk(&index->rows, header);
+    index->added.timer_records++;
     int err = note_newest(index);
     if (err || is_note) {
         return err ? err : calendar_put_note(index, &note, id);

@@ -11,6 +11,9 @@
 #include "storage/index/calendar.h"
 #include "storage/numbered_names.h"
 
+// A start adds the chunks after the last part again, and the rows of a timer take long to write.
+enum { PART_TIMER_RECORDS_MAX = 16384 };
+
 // The events of a chunk that are not removed.
 struct chunk_names {
     uint16_t count;
@@ -203,6 +206,7 @@ bool index_wants_flush(const struct index *index)
         return false;
     }
     return added->events_count >= index->part_events_max ||
+           added->timer_records >= PART_TIMER_RECORDS_MAX ||
            (added->events_count >= index->part_events_min && added->is_window_full) ||
            accumulated_bytes(index) >= index->memory_bytes_max / 4;
 }

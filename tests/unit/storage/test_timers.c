@@ -378,6 +378,27 @@ START_TEST(a_start_and_the_index_do_not_grow_with_the_targets)
 }
 END_TEST
 
+START_TEST(a_start_indexes_only_the_newest_timers_again)
+{
+    enum { SLOTS = 40, SLOT_TIMERS = 1000 };
+    setup(1);
+    fixture_close(&world.log);
+    world.log.config.index_bytes_max = 64 * MIB;
+    world_open(&world);
+    for (unsigned slot = 0; slot < SLOTS; slot++) {
+        for (timers_count = 0; timers_count < SLOT_TIMERS;) {
+            add_set("/a", 1);
+        }
+        commit_records(50);
+        fixture_index(&world.log);
+    }
+    fixture_close(&world.log);
+    world_open(&world);
+    ck_assert_uint_ge(index_events(world.log.store->index), SLOTS * SLOT_TIMERS - 16384);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(waiting_timers_give_the_sweep_no_work)
 {
     setup(1);
@@ -577,6 +598,7 @@ int main(void)
     Suite *suite = suite_create("storage/timers");
     suite_add_loop(suite, timers_follow_the_model_through_sweeps_crashes_and_rebuilds, 0, 6);
     suite_add(suite, a_start_and_the_index_do_not_grow_with_the_targets);
+    suite_add(suite, a_start_indexes_only_the_newest_timers_again);
     suite_add(suite, waiting_timers_give_the_sweep_no_work);
     suite_add(suite, notes_stay_until_all_members_hold_a_later_position);
     suite_add(suite, records_after_a_seal_count_neither_for_readers_nor_for_the_sweep);
