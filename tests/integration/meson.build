@@ -266,6 +266,7 @@ integration_tests = {
     'timers_firing': 300,
     'timers_http': 180,
     'timers_reach': 300,
+    'timers_removal': 300,
   },
 }
 # All files run with the address sanitizer too, except those about packaging and the manual's site,
