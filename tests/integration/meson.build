@@ -132,6 +132,7 @@ integration_tests = {
   },
   'http': {
     'console': 300,
+    'console_queues': 300,
     'http_bad_days': 180,
     'http_bodies': 120,
     'http_clients': 180,

@@ -1,8 +1,9 @@
 // The forms of index.html: how they open and submit, entering a token, and producing an event.
 
 import { Problem, request, switchToken, toProblem, withQuery } from "./api.js";
-import { byId, h, patch } from "./dom.js";
+import { addressOf, byId, h, patch } from "./dom.js";
 import { sentence } from "./format.js";
+import { parseDue } from "./place.js";
 
 /** @typedef {(name: string) => string} Fields returns the text of a form's field */
 
@@ -116,6 +117,17 @@ export function showPlanDialog(id, title, makePlan) {
 }
 
 /**
+ * Asks before a change that needs no fields.
+ * @param {string} title
+ * @param {string} verb the label of the button that confirms
+ * @param {() => Promise<Plan>} makePlan
+ */
+export function askToConfirm(title, verb, makePlan) {
+  patch(fillForm("confirm-dialog", {}).confirm, [verb]);
+  showPlanDialog("confirm-dialog", title, makePlan);
+}
+
+/**
  * Sends a request that changes something. Without an answer, its outcome is unknown.
  * @param {string} path
  * @param {RequestInit} options
@@ -180,18 +192,29 @@ export function askForToken() {
   });
 }
 
-/** @param {(id: string) => void} done gets the id of the new event */
-export function askForEvent(done) {
+/**
+ * Produces an event or sets a timer, and opens it.
+ * @param {string} delay is suggested if the form has none
+ * @param {(id: string) => string} addressOfEvent
+ */
+export function askForEvent(delay, addressOfEvent = (id) => addressOf("events", { id })) {
+  fillForm("produce-dialog", {}).delay.value ||= delay;
   showDialog("produce-dialog", async (field) => {
+    const due = parseDue(field("delay").trim());
+    if (!due) {
+      throw new Problem(400, "Write a delay (15m, 1h30m) or a time (14:30, 2030-01-31 14:30)");
+    }
     const path = withQuery("events", {
       namespace: field("namespace").trim(),
       parent: field("parent").trim(),
       attr: linesOf(field("attr")),
       expect: field("expect").trim(),
+      ...due,
     });
     // Bytes are sent without a Content-Type, which would become an attribute.
     const body = new TextEncoder().encode(field("data"));
     const answer = await change(path, { method: "POST", body }, "The event may be stored");
-    done((await answer.json()).id);
+    const { id, timer } = await answer.json();
+    location.assign(timer ? addressOf("timers", { id }) : addressOfEvent(id));
   });
 }

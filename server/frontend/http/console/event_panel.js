@@ -1,8 +1,8 @@
 // One event in full, with its parent and its children.
 
 import { getJson, getLines, withQuery } from "./api.js";
-import { addressOf, h, redraw } from "./dom.js";
-import { bytes, duration, preview } from "./format.js";
+import { addressOf, h } from "./dom.js";
+import { duration, preview } from "./format.js";
 import { escapeGlob } from "./glob.js";
 import { Payload } from "./payload.js";
 import { Resource } from "./resource.js";
@@ -12,9 +12,6 @@ const CHILDREN_MAX = 20;
 const FILTER_LENGTH_MAX = 256;
 
 export class EventPanel {
-  /** @type {string | undefined} */
-  notation;
-
   /**
    * @param {string} id
    * @param {(id: string) => string} addressOf returns the address of an event, or of the list
@@ -37,28 +34,6 @@ export class EventPanel {
   close() {
     this.content.close();
     this.children.close();
-  }
-
-  /** @param {Payload} payload */
-  drawPayload(payload) {
-    const notation = this.notation ?? payload.notations[0];
-    const { parts, isCut } = payload.show(notation);
-    const choices = payload.notations.map((name) => h("button", {
-      name,
-      "aria-pressed": String(name === notation),
-      onclick: () => {
-        this.notation = name;
-        redraw();
-      },
-    }, name));
-    return h("div", {},
-      h("div.heading", {},
-        h("h3", {}, "Data ", h("span.muted", {}, bytes(payload.bytes.length))),
-        h("div.choices", { role: "group", "aria-label": "Notation" }, ...choices)),
-      h(`pre.payload.${notation.toLowerCase()}`, { tabindex: 0 },
-        ...parts.map(({ kind, text }) => (kind ? h(`span.${kind}`, {}, text) : text))),
-      isCut && h("p.muted", {}, "This is only the beginning. ",
-        h("button.plain", { onclick: () => payload.download(this.id) }, "Download all data")));
   }
 
   /** @param {StoredEvent[]} children */
@@ -104,7 +79,7 @@ export class EventPanel {
       ]),
       attributes.length > 0 && h("div", {}, h("h3", {}, "Attributes"), facts(attributes.map(
         ([key, value]) => [key, this.drawAttribute(key, value)]))),
-      this.drawPayload(payload),
+      payload.draw(this.id),
       h("div", {}, h("h3", {}, "Children"),
         loaded(this.children, "the children", (children) => this.drawChildren(children))));
   }

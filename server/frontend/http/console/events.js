@@ -1,7 +1,7 @@
 // The events of a selection, as a live tail or a page of history, beside the event that is open.
 //
-// The address holds the whole view: `pattern` and `attr` select, `search` narrows, `id` is the open
-// event, and one of `before`, `from` and `at` names a page. Without these three, the view is live.
+// The address holds the whole view: `pattern`, `attr` and `any` select, `search` narrows, and `id`
+// is the open event. One of `before`, `from` and `at` names a page; otherwise the view is live.
 
 import { Problem, withQuery } from "./api.js";
 import { askForEvent } from "./dialogs.js";
@@ -10,6 +10,7 @@ import { EventPanel } from "./event_panel.js";
 import { count, counted, dateTime } from "./format.js";
 import { isExact } from "./glob.js";
 import { History, PAGE_ROWS } from "./history.js";
+import { findConflict, groupByKey } from "./matches.js";
 import { PLACE_FORMS, parsePlace, successorOf } from "./place.js";
 import { Resource } from "./resource.js";
 import { compileSearch, drawCells, drawHeadings, matching } from "./row.js";
@@ -28,7 +29,8 @@ const NEEDS_NAMESPACE = "Numbers count within a namespace: enter its name as the
 function stateOf(parameters) {
   const [pattern, search, before, from, at, id] =
     ["pattern", "search", "before", "from", "at", "id"].map((key) => parameters.get(key) ?? "");
-  return { pattern, attr: parameters.getAll("attr"), search, before, from, at, id };
+  const [attr, any] = ["attr", "any"].map((key) => parameters.getAll(key));
+  return { pattern, attr, any, search, before, from, at, id };
 }
 
 /**
@@ -107,8 +109,9 @@ class EventsView {
 
   /** @param {State} state */
   show(state) {
-    const { pattern, attr, search, before, from, at, id } = (this.state = state);
-    const source = withQuery("events", { namespace: pattern, attr, "on-gone": "continue" });
+    const { pattern, attr, any, search, before, from, at, id } = (this.state = state);
+    const source = withQuery("events",
+      { namespace: pattern, attr, "attr-any": any, "on-gone": "continue" });
     const isLive = !before && !from && !at;
     const listKey = isLive ? source : this.addressWith({ id: "" });
     this.search = compileSearch(search);
@@ -126,14 +129,15 @@ class EventsView {
       this.closedId = id || (this.tail && !this.paused) ? "" : this.panel?.id ?? "";
       this.panel?.close();
       this.panel = id ? new EventPanel(id, (other) => this.addressWith({ id: other }),
-        (attribute) => this.addressWith({ ...this.adding(attribute), id: "" })) : undefined;
+        (attribute) => this.addressWith({ ...this.adding("attr", attribute), id: "" })) : undefined;
     }
   }
 
   fields() {
     const { pattern, search, at } = this.state;
     const place = parsePlace(at);
-    return { pattern, attr: "", search, at: place?.kind === "time" ? dateTime(place.text) : at };
+    const shownAt = place?.kind === "time" ? dateTime(place.text) : at;
+    return { pattern, attr: "", any: "", search, at: shownAt };
   }
 
   close() {
@@ -152,9 +156,20 @@ class EventsView {
     location.assign(this.addressWith({ id: "", ...changes }));
   }
 
-  /** @param {string} attribute */
-  adding(attribute) {
-    return { attr: [...new Set([...this.state.attr, attribute])] };
+  /**
+   * @param {"attr" | "any"} list
+   * @param {...string} matches
+   */
+  adding(list, ...matches) {
+    return { [list]: [...new Set([...this.state[list], ...matches])] };
+  }
+
+  /**
+   * @param {"attr" | "any"} list
+   * @param {...string} matches
+   */
+  removing(list, ...matches) {
+    return { [list]: this.state[list].filter((match) => !matches.includes(match)) };
   }
 
   /** @param {string} pattern */
@@ -163,10 +178,13 @@ class EventsView {
     this.go(isAtNumber && !isExact(pattern) ? { pattern, at: "" } : { pattern });
   }
 
-  /** @param {string} text */
-  addAttribute(text) {
+  /**
+   * @param {"attr" | "any"} list
+   * @param {string} text
+   */
+  addAttribute(list, text) {
     if (text.indexOf("=") > 0) {
-      this.go(this.adding(text));
+      this.go(this.adding(list, text));
     } else if (text) {
       return "Write it as KEY=VALUE, such as type=placed.";
     }
@@ -203,7 +221,7 @@ class EventsView {
         ? undefined : { rows: [...tail.rows], received: tail.received };
       redraw();
     };
-    const produce = () => askForEvent((id) => this.go({ id }));
+    const produce = () => askForEvent("", (id) => this.addressWith({ id }));
     return h("div.toolbar", {},
       h("h1", {}, "Events"),
       tail && h("button", { id: "pause", onclick: togglePause }, this.paused ? "Resume" : "Pause"),
@@ -214,7 +232,9 @@ class EventsView {
     return h("div.filters", {},
       patternField((pattern) => this.setPattern(pattern)),
       field("attr", "Filter by attribute", "Attribute: key=value",
-        (text) => this.addAttribute(text)),
+        (text) => this.addAttribute("attr", text)),
+      field("any", "Filter by one of several values", "Any of: key=value",
+        (text) => this.addAttribute("any", text)),
       field("at", "Go to a time, a number or an id", "Go to time, number, id",
         (text) => this.jump(text)),
       h("div.field", {}, h("input", {
@@ -228,11 +248,25 @@ class EventsView {
   }
 
   drawAttributes() {
-    const { attr } = this.state;
-    return attr.length > 0 && h("div.filters", {}, ...attr.map((attribute) => h("a.chip", {
-      href: this.addressWith({ attr: attr.filter((other) => other !== attribute) }),
+    const { attr, any } = this.state;
+    /** @type {(list: "attr" | "any", match: string) => Element} */
+    const chip = (list, match) => h("a.chip", {
+      href: this.addressWith(this.removing(list, match)),
       title: "Remove this filter",
-    }, h("bdi", {}, attribute), " ×")));
+    }, h("bdi", {}, match), " ×");
+    return attr.length + any.length > 0 && h("div.filters", {},
+      ...attr.map((match) => chip("attr", match)),
+      ...groupByKey(any).flatMap((matches) =>
+        [h("span.muted", {}, "any of"), ...matches.map((match) => chip("any", match))]));
+  }
+
+  drawConflict() {
+    const conflict = findConflict(this.state.attr);
+    return conflict && h("p.banner.warn", {}, `${conflict.text} `, h("a", {
+      href: this.addressWith({
+        ...this.removing("attr", ...conflict.matches), ...this.adding("any", ...conflict.matches),
+      }),
+    }, "Match any of them"));
   }
 
   /**
@@ -266,7 +300,7 @@ class EventsView {
 
   /** @param {boolean} hasOthers whether other pages may have events */
   drawWithoutRows(hasOthers) {
-    const { pattern, attr, search } = this.state;
+    const { pattern, attr, any, search } = this.state;
     if (search) {
       return empty(`No ${this.tail ? "recent event" : "event of this page"} contains this text`,
         "The search looks at the namespace, number, type and data. ",
@@ -275,7 +309,7 @@ class EventsView {
     if (hasOthers) {
       return empty("This page has no events", "Turn the page, or return to the live events.");
     }
-    if (attr.length > 0) {
+    if (attr.length + any.length > 0) {
       return empty("No event has these attributes yet", "Keys and values must match exactly.");
     }
     return pattern
@@ -348,6 +382,7 @@ class EventsView {
       this.drawToolbar(),
       this.drawFilters(),
       this.drawAttributes(),
+      this.drawConflict(),
       h(this.panel ? "div.split" : "div", {},
         h("section.card.tail", { "aria-label": "Events, the newest first" },
           h("header", {}, list.state, h("span.muted", {}, list.summary)),

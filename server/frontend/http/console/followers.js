@@ -8,6 +8,7 @@ import { badge, table } from "./widgets.js";
 const ADVICE = {
   silent: "Start it again. If it has ended for good, delete its subscription.",
   behind: "Its oldest event has waited too long.",
+  paused: "It delivers nothing until it is resumed.",
 };
 
 /** @type {Record<string, string>} */
@@ -25,7 +26,8 @@ function bounded(value, isAtLeast) {
 
 /** @param {Follower} follower */
 export function followerBadge({ state, stalled }) {
-  return badge(stalled ? "bad" : state === "ok" ? "good" : "quiet", state);
+  const tone = state === "ok" ? "good" : state === "paused" ? "warn" : "quiet";
+  return badge(stalled ? "bad" : tone, state);
 }
 
 /** @param {Follower} follower */

@@ -136,14 +136,15 @@ export function sentence(text) {
 
 /**
  * Returns the beginning of an event's data.
- * @param {StoredEvent} event
+ * @param {{data?: string, data_base64?: string, cut?: boolean}} event
  * @param {number} length
  */
 export function preview(event, length) {
   if (event.data === undefined) {
     const base64 = event.data_base64 ?? "";
     const padding = base64.slice(-2).split("=").length - 1;
-    return `(binary, ${bytes((base64.length / 4) * 3 - padding)})`;
+    const size = bytes((base64.length / 4) * 3 - padding);
+    return `(binary, ${event.cut ? "over " : ""}${size})`;
   }
   // The clone lets the browser free a long string, which a slice would keep alive.
   return event.data.length > length

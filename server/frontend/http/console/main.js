@@ -16,6 +16,7 @@ const VIEWS = [
   { name: "cluster", title: "Cluster", load: () => import("./cluster.js") },
   { name: "links", title: "Links", load: () => import("./links.js") },
   { name: "tokens", title: "Tokens", load: () => import("./tokens.js") },
+  { name: "timers", title: "Timers", load: () => import("./timers.js") },
 ];
 
 const PRELOAD_AFTER_MS = 2000;

@@ -16,6 +16,7 @@ console_files = files(
   'index.html',
   'links.js',
   'main.js',
+  'matches.js',
   'metrics.js',
   'monitor.js',
   'namespaces.js',
@@ -30,6 +31,7 @@ console_files = files(
   'subscription_changes.js',
   'subscriptions.js',
   'tail.js',
+  'timers.js',
   'tokens.js',
   'widgets.js',
 )

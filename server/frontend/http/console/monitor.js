@@ -54,7 +54,7 @@ export const samples = new Resource(async (signal) => {
 export const status = new Resource((signal) => getJson("status", signal), PAUSE_MS);
 
 /**
- * The stalled followers come first, then those with parked jobs.
+ * The stalled followers come first, then those with parked jobs, then the paused.
  * @type {Resource<Follower[]>}
  */
 export const followers = new Resource(async (signal) => {
@@ -66,7 +66,8 @@ export const followers = new Resource(async (signal) => {
     all.push(...page.followers);
     after = page.next;
   } while (after);
-  const urgency = (/** @type {Follower} */ { stalled, parked }) => stalled ? 2 : parked ? 1 : 0;
+  const urgency = (/** @type {Follower} */ { stalled, parked, state }) =>
+    stalled ? 3 : parked ? 2 : Number(state === "paused");
   return all.sort((a, b) => urgency(b) - urgency(a));
 }, FOLLOWERS_PAUSE_MS, FOLLOWERS_TIMEOUT_MS);
 
@@ -184,7 +185,7 @@ function healthOfFollowers() {
 
 /** @param {Follower[]} all none of which is stalled */
 function describeFollowers(all) {
-  const remarks = ["away", "partial", "unknown"].map((state) => {
+  const remarks = ["paused", "away", "partial", "unknown"].map((state) => {
     const some = all.filter((follower) => follower.state === state);
     return some.length > 0 ? ` ${sentence(`${state}: ${listOf(some)}`)}` : "";
   });

@@ -1,5 +1,8 @@
 // Shows the data of an event as JSON, text or hex.
 
+import { h, redraw } from "./dom.js";
+import { bytes as size } from "./format.js";
+
 const TEXT_LENGTH_MAX = 65536;
 const JSON_PARTS_MAX = 8000;
 const HEX_BYTES_MAX = 16384;
@@ -68,7 +71,7 @@ export class Payload {
   /** @type {Map<string, Shown>} */
   #shown = new Map();
 
-  /** @param {StoredEvent} event */
+  /** @param {StoredEvent | Timer} event */
   constructor({ data, data_base64: base64 = "" }) {
     this.bytes = data === undefined
       ? Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0))
@@ -78,6 +81,7 @@ export class Payload {
     /** The best notation comes first. */
     this.notations = data === undefined ? ["Hex", "Text"]
       : fitsJson ? ["JSON", "Text", "Hex"] : ["Text", "Hex"];
+    this.notation = this.notations[0];
   }
 
   /** @param {string} notation */
@@ -97,6 +101,28 @@ export class Payload {
       return { parts: [{ text }], isCut: text.length < this.text.length };
     }
     return notation === "JSON" ? showJson(this.text) : showHex(this.bytes);
+  }
+
+  /** @param {string} fileName for a download */
+  draw(fileName) {
+    const { notation } = this;
+    const { parts, isCut } = this.show(notation);
+    const choices = this.notations.map((name) => h("button", {
+      name,
+      "aria-pressed": String(name === notation),
+      onclick: () => {
+        this.notation = name;
+        redraw();
+      },
+    }, name));
+    return h("div", {},
+      h("div.heading", {},
+        h("h3", {}, "Data ", h("span.muted", {}, size(this.bytes.length))),
+        h("div.choices", { role: "group", "aria-label": "Notation" }, ...choices)),
+      h(`pre.payload.${notation.toLowerCase()}`, { tabindex: 0 },
+        ...parts.map(({ kind, text }) => (kind ? h(`span.${kind}`, {}, text) : text))),
+      isCut && h("p.muted", {}, "This is only the beginning. ",
+        h("button.plain", { onclick: () => this.download(fileName) }, "Download all data")));
   }
 
   /** @param {string} name of the file */

@@ -76,6 +76,20 @@ export function parsePlace(text) {
 }
 
 /**
+ * Returns the parameter that makes a timer, or nothing if the text is neither a delay nor a time.
+ * @param {string} text is empty for an event that appears at once
+ * @returns {Query | undefined}
+ */
+export function parseDue(text) {
+  if (text.replace(SPAN, "") === "") {
+    return { delay: text };
+  }
+  // The other forms of a place, such as "15M" or "today", would be in the past.
+  const place = /[-:]/.test(text) ? parsePlace(text) : undefined;
+  return place && { at: place.text };
+}
+
+/**
  * Returns the parameter with which a read or a subscription starts at this place.
  * @param {Place} place
  * @returns {Query}

@@ -6,9 +6,10 @@ import { addressOf, h, redraw } from "./dom.js";
 import { followerBadge, followerTable } from "./followers.js";
 import { clock, count, counted, duration, preview, redisGroupOf, sentence } from "./format.js";
 import { escapeGlob } from "./glob.js";
+import { findConflict, groupByKey } from "./matches.js";
 import { followers } from "./monitor.js";
 import { Resource } from "./resource.js";
-import { askToDelete, askToReset, pathOf } from "./subscription_changes.js";
+import { askForRate, askToDelete, askToPause, askToReset, pathOf } from "./subscription_changes.js";
 import { badge, card, command, empty, loaded, stat, table } from "./widgets.js";
 
 export const PARKED = "/$weir/parked/";
@@ -46,13 +47,20 @@ export function titleOf(subscription) {
   return halves ? halves.group || '""' : subscription.name;
 }
 
+/** @param {Match} match */
+function textOf({ key, value }) {
+  return `${key}=${value ?? "(binary)"}`;
+}
+
 /** @param {Subscription} subscription */
 export function wantsOf(subscription) {
-  const { patterns, names, attributes } = subscription;
+  const { patterns, names, attributes, any_attributes: any, rate } = subscription;
   const wants = [...patterns, ...names].join(", ") || "**";
-  const matches = attributes.map(({ key, value }) => `${key}=${value ?? "(binary)"}`).join(", ");
-  return groupOf(subscription) ? `Redis group of ${wants}`
+  const choices = groupByKey(any.map(textOf)).map((values) => values.join(" or "));
+  const matches = [...attributes.map(textOf), ...choices].join(", ");
+  const selection = groupOf(subscription) ? `Redis group of ${wants}`
     : wants + (matches && ` with ${matches}`);
+  return rate ? `${selection} · at most ${rate}` : selection;
 }
 
 /**
@@ -64,7 +72,10 @@ function ownerOf(name) {
 }
 
 /** @param {Subscription} subscription */
-export function stateOf({ name, lag_events: lag, consumers }) {
+export function stateOf({ name, lag_events: lag, consumers, paused }) {
+  if (paused) {
+    return badge("warn", "paused");
+  }
   const owner = ownerOf(name);
   if (owner) {
     return followerBadge(owner);
@@ -140,7 +151,8 @@ async function loadParked(name, known, signal) {
 /** @param {Parked} parked */
 function drawParked({ events, total, waiting }) {
   if (events.length === 0) {
-    return empty("No parked events", "An event that fails all its attempts appears here.");
+    return empty("No parked events",
+      "An event appears here if it fails all its attempts, or if a worker parks it at once.");
   }
   return h("div.parked", {},
     table([["Event", "fill"], ["Reason", "fill"], ["Attempts", "number.wide"],
@@ -276,7 +288,10 @@ export class SubscriptionView {
   /** @param {Subscription} subscription */
   drawContent(subscription) {
     const { lag_events: lag, lag_ms: age, attempts, delayed } = subscription;
+    const conflict = findConflict(subscription.attributes.map(textOf));
     return h("div.stack", {},
+      conflict && h("p.banner.warn", {}, conflict.text,
+        " For either, create a subscription with Any of."),
       h("div.stats", {},
         stat("Lag", count(lag), lag && age ? `the oldest is ${duration(age)} old` : "events"),
         stat("In flight", count(subscription.in_flight ?? 0),
@@ -284,7 +299,7 @@ export class SubscriptionView {
             (delayed ? ` · ${count(delayed)} delayed` : "")),
         stat("Consumers", count(subscription.consumers ?? 0), "attached now"),
         stat("Parked", count(this.parked.value?.waiting),
-          attempts ? `after ${counted(attempts, "attempt")}` : "attempts are unlimited")),
+          attempts ? `after at most ${counted(attempts, "attempt")}` : "attempts are unlimited")),
       drawReaders(subscription),
       card("Parked events", this.drawButtons(), this.drawNote(),
         loaded(this.parked, "the parked events", drawParked)));
@@ -293,16 +308,24 @@ export class SubscriptionView {
   /** @param {Subscription} subscription */
   drawChanges(subscription) {
     const title = titleOf(subscription);
-    const reset = () => askToReset(this.name, title, (changed) => {
+    /** @param {Subscription} changed */
+    const done = (changed) => {
       this.subscription.value = changed;
       redraw();
       if (this.isOpen) {
-        this.subscription.refresh(); // ends a request that began before the reset
+        this.subscription.refresh(); // ends a request that began before the change
       }
-    });
+    };
+    const hasWorkers = !ownerOf(this.name);
+    const pause = () => askToPause(subscription, title, done);
+    const limit = () => askForRate(subscription, title, done);
+    const reset = () => askToReset(this.name, title, done);
     const remove = () => askToDelete(this.name, title,
       () => location.assign(addressOf("subscriptions")));
     return h("div.actions", {},
+      hasWorkers && h("button", { id: "pause-or-resume", onclick: pause },
+        subscription.paused ? "Resume…" : "Pause…"),
+      hasWorkers && h("button", { id: "limit", onclick: limit }, "Rate…"),
       h("button", { id: "reset", onclick: reset }, "Reset…"),
       h("button", { id: "delete", onclick: remove }, "Delete…"));
   }

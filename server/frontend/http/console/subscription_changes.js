@@ -1,13 +1,14 @@
-// Creates, resets and deletes durable subscriptions, each after showing what the change will do.
+// Creates, changes and deletes durable subscriptions, each after showing what the change will do.
 //
 // A plan is made with reads alone. Its start is fixed when it is made, so "1h" still means the
 // time that the user saw when they confirm.
 
 import { Problem, checkedLines, getJson, getLines, request, toProblem, withQuery } from "./api.js";
-import { change, linesOf, showPlanDialog } from "./dialogs.js";
+import { askToConfirm, change, fillForm, linesOf, showPlanDialog } from "./dialogs.js";
 import { h } from "./dom.js";
 import { count, counted, dateTime } from "./format.js";
 import { escapeGlob, isExact } from "./glob.js";
+import { findConflict } from "./matches.js";
 import { PLACE_FORMS, parsePlace, startAt } from "./place.js";
 
 const COUNTED_MAX = 10000;
@@ -62,14 +63,15 @@ async function parseStart(text, patterns, signal) {
  * @param {string[]} patterns
  * @param {Subscription} subscription
  */
-function sourceOf(patterns, { attributes, not_before: notBefore }) {
+function sourceOf(patterns, { attributes, any_attributes: any, not_before: notBefore }) {
   /** @param {string} base64 */
   const encodeBytes = (base64) => [...atob(base64)].map(
     (letter) => `%${letter.charCodeAt(0).toString(16).padStart(2, "0")}`).join("");
-  const matches = attributes.map(({ key, value, value_base64: base64 = "" }) =>
-    `&attr=${encodeURIComponent(`${key}=${value ?? ""}`)}${encodeBytes(base64)}`);
+  /** @type {(name: string, matches: Match[]) => string} */
+  const encode = (name, matches) => matches.map(({ key, value, value_base64: base64 = "" }) =>
+    `&${name}=${encodeURIComponent(`${key}=${value ?? ""}`)}${encodeBytes(base64)}`).join("");
   const query = { namespace: patterns, "not-before": notBefore ?? "", "on-gone": "continue" };
-  return withQuery("events", query) + matches.join("");
+  return withQuery("events", query) + encode("attr", attributes) + encode("attr-any", any);
 }
 
 /**
@@ -170,7 +172,9 @@ export function askToCreate(done) {
   showPlanDialog("create-dialog", "Create a subscription", async (field, signal) => {
     const name = field("subscription").trim();
     const patterns = linesOf(field("patterns")).map((line) => line.trim());
-    const selection = { namespace: patterns, attr: linesOf(field("attr")) };
+    const attr = linesOf(field("attr"));
+    const selection = { namespace: patterns, attr, "attr-any": linesOf(field("attr-any")) };
+    const conflict = findConflict(attr);
     const start = await parseStart(field("start").trim(), patterns, signal);
     const options = Object.fromEntries(
       ["group-key", "attempts", "ack-wait"].map((key) => [key, field(key).trim()]));
@@ -178,6 +182,7 @@ export function askToCreate(done) {
     const source = withQuery("events", { ...selection, "on-gone": "continue" });
     return {
       effects: [
+        conflict && h("span.warn.tinted", {}, conflict.text, " For either, move them to Any of."),
         await describeStart(source, start, signal),
         "The cluster keeps its position until you delete it. Events wait until a consumer starts.",
         ...await describePolicies(name, "it may remove the events before the start.", signal),
@@ -222,6 +227,57 @@ export function askToReset(name, title, done) {
         const answer = await change(path, { method: "POST" });
         done(await answer.json());
       },
+    };
+  });
+}
+
+/**
+ * @param {string} name
+ * @param {Query} options
+ * @returns {Promise<Subscription>}
+ */
+async function tune(name, options) {
+  return (await change(withQuery(pathOf(name), options), { method: "PATCH" })).json();
+}
+
+/**
+ * Pauses a subscription, or resumes a paused one.
+ * @param {Subscription} subscription
+ * @param {string} title
+ * @param {(subscription: Subscription) => void} done
+ */
+export function askToPause(subscription, title, done) {
+  const { name, paused, rate } = subscription;
+  const verb = paused ? "Resume" : "Pause";
+  askToConfirm(`${verb} ${title}`, verb, async () => ({
+    effects: paused
+      ? [`It delivers again, ${rate ? `at most ${rate}` : "without a rate limit"}.`,
+        `It has ${describeLag(subscription)}.`]
+      : ["It delivers nothing until it is resumed. New events wait.",
+        "Consumers stay connected, and finish the events that they have."],
+    apply: () => tune(name, { paused: String(!paused) }).then(done),
+  }));
+}
+
+/**
+ * @param {Subscription} subscription
+ * @param {string} title
+ * @param {(subscription: Subscription) => void} done
+ */
+export function askForRate({ name, rate: before }, title, done) {
+  fillForm("rate-dialog", { rate: before ?? "" });
+  showPlanDialog("rate-dialog", `Limit the rate of ${title}`, async (field) => {
+    const rate = field("rate").trim() || "none";
+    if (!/^(none|\d+\/\w+)$/.test(rate)) {
+      throw new Problem(400, "Write it as EVENTS/PERIOD, such as 100/1s or 5/1m");
+    }
+    return {
+      effects: [
+        `Limit until now: ${before ?? "none"}`,
+        rate === "none" ? "It will deliver as fast as its consumers work."
+          : `All its consumers together will get at most ${rate}, evenly spaced, repeats included.`,
+      ],
+      apply: () => tune(name, { rate }).then(done),
     };
   });
 }

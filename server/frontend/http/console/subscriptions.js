@@ -48,10 +48,12 @@ async function loadPage(page, signal) {
 /** @param {Row} row */
 function cellsOf(row) {
   const name = h("a.titled", { href: addressOf("subscriptions", { name: row.name }) },
-    h("strong", {}, titleOf(row)), h("span.mono.muted", {}, wantsOf(row)));
+    h("strong", {}, titleOf(row)), h("span.mono.muted", {}, wantsOf(row)),
+    row.paused && h("span.narrow", {}, stateOf(row)));
   const parked = h(row.parked ? "strong.bad.tinted" : "span", {}, count(row.parked));
   if (!row.isCounted) {
-    return [name, badge("quiet", "unknown"), UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN, parked];
+    const state = row.paused ? stateOf(row) : badge("quiet", "unknown");
+    return [name, state, UNKNOWN, UNKNOWN, UNKNOWN, UNKNOWN, parked];
   }
   return [
     name,

@@ -48,6 +48,7 @@
 /**
  * @typedef {object} ClusterStatus
  * @property {{actor: number}} node
+ * @property {number} format
  * @property {boolean} may_produce
  * @property {string} why_not
  * @property {string} why_no_leader
@@ -68,6 +69,13 @@
  * @property {number} [number]
  * @property {number} [ttl_ms]
  */
+
+/**
+ * @typedef {Omit<StoredEvent, "timestamp" | "number"> &
+ *   {due: string, numbered: boolean, cut?: boolean}} Timer
+ */
+
+/** @typedef {{key: string, value?: string, value_base64?: string}} Match */
 
 /** @typedef {{mark: string, detail?: string, names?: string}} Mark */
 
@@ -118,7 +126,10 @@
  * @property {string} name
  * @property {string[]} patterns
  * @property {string[]} names
- * @property {{key: string, value?: string, value_base64?: string}[]} attributes
+ * @property {Match[]} attributes
+ * @property {Match[]} any_attributes
+ * @property {boolean} paused
+ * @property {string | null} rate
  * @property {string | null} not_before
  * @property {number} attempts
  * @property {number} ack_wait_ms
