@@ -321,13 +321,16 @@ def work(call):
     for action in ("extend", "nack", "ack"):
         call("POST", f"/subscriptions/s/{action}", leases)
     call("POST", "/subscriptions/s/extend", leases, status=409)
+    call("PUT", "/subscriptions/hopeless?namespace=/a", status=201)
+    lease = call("POST", "/subscriptions/hopeless/next?wait=20s").json()["events"][0]["lease"]
+    call("POST", f"/subscriptions/hopeless/park?lease={lease}&reason=unknown")
     call("POST", "/subscriptions/s/replay")
     call("POST", "/subscriptions/s/retry")
     call("POST", "/subscriptions/s/discard?id=1.1")
     call("POST", "/subscriptions/s/reset?from=end")
     call("PUT", "/subscriptions/tuned", status=201)
-    call("PATCH", "/subscriptions/tuned?retry-delay=1s")
-    call("PUT", "/subscriptions/binary?attr=k=%FF", status=201)
+    call("PATCH", "/subscriptions/tuned?retry-delay=1s&paused=true&rate=5/m")
+    call("PUT", "/subscriptions/binary?attr=k=%FF&attr-any=type=A", status=201)
     call("PUT", "/subscriptions/link.a", status=201)
     call("POST", "/followers/link.a/report", '{"reason":"cut off","ended":false}')
     call("GET", "/followers")
