@@ -280,6 +280,7 @@ node_sources = files(
   'session/subscription/gone.c',
   'session/subscription/holes.c',
   'session/subscription/items.c',
+  'session/subscription/kept.c',
   'session/subscription/launch.c',
   'session/subscription/live.c',
   'session/subscription/numbers.c',

@@ -16,6 +16,7 @@
 #include "server/session/refusals.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "server/session/subscription/kept.h"
 #include "server/session/subscription/subscription.h"
 
 static bool is_produce(const struct request *request)
@@ -82,6 +83,9 @@ static void submit_admitted(struct session *session, const struct request *reque
         produce_submit(session, request);
         return;
     case HANDLER_SUBSCRIBE:
+        if (session->subscriptions_count >= SESSION_SUBSCRIPTIONS_MAX) {
+            session_drop_kept_subscriptions(session);
+        }
         subscription_submit(session, request);
         return;
     case HANDLER_QUERY:

@@ -111,6 +111,7 @@ TABLE = {
         "server/session/readiness.h",
         "server/session/refusals.h",
         "server/session/service.h",
+        "server/session/subscription/kept.h",
         "server/session/token_log.h",
         "server/turn.h",
     ],

@@ -194,7 +194,7 @@ unit_tests += {
   'server/frontend/resp/served': {
     'folder': 'server/frontend/resp',
     'dependencies': [frontend, node, storage, replication, wire, text, model, base],
-    'names': ['connection', 'large_entries', 'range_reader', 'write_batch'],
+    'names': ['connection', 'large_entries', 'range_reader', 'write_batch', 'xread_loop'],
     'sources': files('server/cluster_fixture.c', 'server/frontend/resp/resp_fixture.c'),
   },
 }

@@ -14,6 +14,11 @@ struct resp_call *call_new(struct resp *resp, struct bytes bytes, uint32_t words
 // Also removes the call from its list.
 void call_free(struct resp_call *call);
 
+static inline uint64_t call_request_id(const struct resp_call *call, uint32_t tag)
+{
+    return (uint64_t)call->serial << CALL_TAG_BITS | tag;
+}
+
 static inline struct resp_call *call_of(const struct list_node *link)
 {
     return container_of(link, struct resp_call, link);

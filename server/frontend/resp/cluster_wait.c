@@ -20,7 +20,7 @@ enum {
 
 static int submit_member_wait(struct resp_call *call, enum awaited awaited)
 {
-    uint64_t id = (uint64_t)call->serial << CALL_TAG_BITS | TAG_MEMBERS;
+    uint64_t id = call_request_id(call, TAG_MEMBERS);
     int err = session_await_members(call->resp->session, id, awaited);
     return err ? err : RESP_WAITING;
 }

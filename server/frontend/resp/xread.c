@@ -6,22 +6,28 @@
 //
 // A pass over several keys leaves out the entries that arrive after its beginning, so it never has
 // a transaction's entry of one key without that of another.
+//
+// The session keeps the subscriptions for the next call, each with the newest id of its key. A pass
+// skips a key if the client is at that id and the subscription has nothing to deliver. So a client
+// that keeps up with its streams causes no reads.
 
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
 #include "server/frontend/resp/argument.h"
+#include "server/frontend/resp/call.h"
 #include "server/frontend/resp/entry.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/handlers.h"
 #include "server/frontend/resp/range_reader.h"
 #include "server/frontend/resp/read_options.h"
+#include "server/session/subscription/kept.h"
 
 enum {
     // A client continues after the last entry that it got, so a reply may end early. The keys share
     // these bytes equally.
     REPLY_BYTES = 16 * MIB,
-    // The stopped subscriptions of the previous call may still count against the session's limit.
+    // The subscriptions of the previous call may still count against the session's limit.
     BLOCKING_KEYS_MAX = SESSION_SUBSCRIPTIONS_MAX / 2,
     RESTARTS_MAX = 8, // because of trims; the pass after that leaves nothing out
 };
@@ -30,6 +36,12 @@ struct wanted {
     struct event_number start; // inclusive
     bool is_new_only;          // "$": it has no start until its subscription delivers an entry
     bool is_last;              // "+": the pass reads only the last entry; otherwise as "$"
+    bool is_skipped;           // by this pass
+    bool may_skip_backlog;     // its subscription may begin after entries that the node lacks
+
+    // The subscription has yet to deliver every entry above this id. Zero: the key may have no
+    // entries, or the id is unknown.
+    struct event_number newest;
 };
 
 // The subscription of a key has the tag 1 + the key's index.
@@ -42,6 +54,7 @@ struct xread {
     size_t entries_offset;   // and of its entries
     uint32_t answered_count; // keys in the reply
     bool has_missed;         // a wanted entry was delivered during the pass
+    bool has_had_turn;       // see await_turn
     uint64_t counter_end;    // of the pass, as in range_query
     uint32_t restarts;
     struct range_reader reader;
@@ -80,8 +93,33 @@ static int answer_keys(struct resp_call *call)
 
 // --- The pass ----------------------------------------------------------------------------------
 
-// A key with "$" is looked up too, because it may have only plain events.
-static void begin_reading(struct resp_call *call, uint32_t key)
+static void note_entry(struct wanted *wanted, struct event_number id)
+{
+    if (event_number_compare(id, wanted->newest) > 0) {
+        wanted->newest = id;
+    }
+}
+
+// A key without entries is always looked up, also with "$", because it may have got plain events.
+static bool has_no_news(struct resp_call *call, uint32_t key)
+{
+    const struct xread *xread = call->state;
+    const struct wanted *wanted = &xread->wanted[key];
+    return xread->options.blocks && wanted->newest.number > 0 && !wanted->is_last &&
+           (wanted->is_new_only || event_number_compare(wanted->start, wanted->newest) > 0) &&
+           session_subscription_is_quiet(call->resp->session, call_request_id(call, 1 + key));
+}
+
+// Returns the first key from `key` on that the pass reads, or the number of keys.
+static uint32_t next_to_read(const struct xread *xread, uint32_t key)
+{
+    while (key < xread->options.keys_count && xread->wanted[key].is_skipped) {
+        key++;
+    }
+    return key;
+}
+
+static int begin_reading(struct resp_call *call, uint32_t key)
 {
     struct xread *xread = call->state;
     const struct wanted *wanted = &xread->wanted[key];
@@ -101,13 +139,41 @@ static void begin_reading(struct resp_call *call, uint32_t key)
     xread->key = key;
     xread->reader = (struct range_reader){.query = query};
     begin_key(call, key);
+    return range_reader_submit(&xread->reader, call);
+}
+
+static int begin_waiting(struct resp_call *call)
+{
+    const struct xread *xread = call->state;
+    call->is_blocked = true;
+    call->deadline = xread->options.deadline;
+    return RESP_WAITING;
+}
+
+// Another loop may have acknowledged entries that this loop learns of in its next turn. The reply
+// must have those of all keys, but a delivery answers with one key. So the pass is repeated after
+// that turn, which comes before the answer to a PING.
+static int await_turn(struct resp_call *call)
+{
+    return resp_submit(call, 0, &(struct request){.kind = REQUEST_PING});
 }
 
 static int begin_pass(struct resp_call *call)
 {
     struct xread *xread = call->state;
+    const uint32_t keys_count = xread->options.keys_count;
+    resp_reply_clear(&call->reply);
+    xread->answered_count = 0;
+    xread->has_missed = false;
+    for (uint32_t key = 0; key < keys_count; key++) {
+        xread->wanted[key].is_skipped = has_no_news(call, key);
+    }
+    uint32_t first = next_to_read(xread, 0);
+    if (first == keys_count) {
+        return keys_count == 1 || xread->has_had_turn ? begin_waiting(call) : await_turn(call);
+    }
     xread->counter_end = 0;
-    if (xread->options.keys_count > 1 && xread->restarts < RESTARTS_MAX) {
+    if (keys_count > 1 && xread->restarts < RESTARTS_MAX) {
         struct bytes cursor = session_cursor(call->resp->session);
         struct version_vector held = {0};
         int err = version_vector_decode(&cursor, &held);
@@ -123,10 +189,7 @@ static int begin_pass(struct resp_call *call)
             return ERR_MEMORY; // the cursor is the node's own, so it is only cut if memory is short
         }
     }
-    resp_reply_clear(&call->reply);
-    xread->answered_count = 0;
-    begin_reading(call, 0);
-    return range_reader_submit(&xread->reader, call);
+    return begin_reading(call, first);
 }
 
 // Whether a trim may have replaced the key's wanted entries by ones that the pass leaves out.
@@ -139,29 +202,33 @@ static bool may_be_replaced(const struct range_reader *reader)
 static int take_of_pass(struct resp_call *call, const struct session_item *item)
 {
     struct xread *xread = call->state;
+    if (item->head.kind == REPLY_PONG) {
+        xread->has_had_turn = true;
+        return begin_pass(call);
+    }
     int outcome = range_reader_take(&xread->reader, call, item);
     if (outcome != RANGE_READY) {
         return outcome;
+    }
+    struct wanted *wanted = &xread->wanted[xread->key];
+    const struct reply_version *state = &xread->reader.state;
+    if (!wanted->may_skip_backlog) {
+        note_entry(wanted,
+                   (struct event_number){.time_ms = state->time_ms, .number = state->version});
     }
     if (may_be_replaced(&xread->reader)) {
         xread->restarts++;
         return begin_pass(call);
     }
     end_key(call, xread->reader.count);
-    if (xread->key + 1 < xread->options.keys_count &&
-        resp_reply_length(&call->reply) < 2 * REPLY_BYTES) {
-        begin_reading(call, xread->key + 1);
-    } else if (xread->answered_count > 0 || !xread->options.blocks) {
-        return answer_keys(call);
-    } else if (xread->has_missed) {
-        xread->has_missed = false;
-        return begin_pass(call);
-    } else {
-        call->is_blocked = true;
-        call->deadline = xread->options.deadline;
-        return RESP_WAITING;
+    uint32_t next = next_to_read(xread, xread->key + 1);
+    if (next < xread->options.keys_count && resp_reply_length(&call->reply) < 2 * REPLY_BYTES) {
+        return begin_reading(call, next);
     }
-    return range_reader_submit(&xread->reader, call);
+    if (xread->answered_count > 0 || !xread->options.blocks) {
+        return answer_keys(call);
+    }
+    return xread->has_missed ? begin_pass(call) : begin_waiting(call);
 }
 
 // --- Waiting -----------------------------------------------------------------------------------
@@ -172,15 +239,20 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
 static int subscribe_to_key(struct resp_call *call, uint32_t key)
 {
     const struct xread *xread = call->state;
-    const struct wanted *wanted = &xread->wanted[key];
+    struct wanted *wanted = &xread->wanted[key];
     struct request request = {
         .kind = REQUEST_SUBSCRIBE,
+        .id = call_request_id(call, 1 + key),
         .subscribe = {.entries = {{.text = xread->options.keys[key], .is_exact = true}},
                       .entries_count = 1,
                       .start = wanted->is_new_only && !wanted->is_last ? START_END : START_LAST,
                       .after.timeout_ms = 1,
                       .number_min = 1},
     };
+    if (session_resume_subscription(call->resp->session, &request, &wanted->newest)) {
+        return RESP_WAITING;
+    }
+    wanted->may_skip_backlog = request.subscribe.start == START_END;
     return resp_submit(call, 1 + key, &request);
 }
 
@@ -206,18 +278,22 @@ static int take_delivery(struct resp_call *call, uint32_t key, const struct sess
     struct xread *xread = call->state;
     struct entry_walk walk = entry_walk_of(item);
     struct entry entry;
-    bool is_wanted = find_wanted(&xread->wanted[key], &walk, &entry);
+    for (struct entry_walk all = walk; entry_next(&all, &entry);) {
+        note_entry(&xread->wanted[key], entry.id);
+    }
     struct request credit = {.kind = REQUEST_CREDIT, .credit.bytes = item->length};
+    int outcome = resp_submit(call, 1 + key, &credit);
+    assert(outcome == RESP_WAITING); // a session always takes flow control
+    bool is_wanted = find_wanted(&xread->wanted[key], &walk, &entry);
     if (!is_wanted || !call->is_blocked) {
         xread->has_missed |= is_wanted;
-        return resp_submit(call, 1 + key, &credit);
+        return RESP_WAITING;
     }
     if (!item->ends_slot) {
         xread->wanted[key].is_last = false;
         call->is_blocked = false;
         call->deadline = INSTANT_NEVER;
-        int outcome = resp_submit(call, 1 + key, &credit);
-        return outcome == RESP_WAITING ? begin_pass(call) : outcome;
+        return begin_pass(call);
     }
     uint64_t count = 0;
     begin_key(call, key);
@@ -271,7 +347,13 @@ static int run_xread(struct resp_call *call)
         outcome = subscribe_to_key(call, xread->subscribed_count);
         xread->subscribed_count += outcome == RESP_WAITING;
     }
-    return outcome == RESP_WAITING ? begin_pass(call) : outcome;
+    if (outcome != RESP_WAITING) {
+        return outcome;
+    }
+    if (xread->options.blocks) {
+        session_drop_kept_subscriptions(call->resp->session); // those of other keys
+    }
+    return begin_pass(call);
 }
 
 // When the node stops, the connection ends without an error: libraries reconnect after that, while
@@ -297,8 +379,8 @@ static void end_xread(struct resp_call *call)
 {
     struct xread *xread = call->state;
     for (uint32_t key = 0; key < xread->subscribed_count; key++) {
-        int outcome = resp_submit(call, 1 + key, &(struct request){.kind = REQUEST_STOP});
-        assert(outcome == RESP_WAITING); // a session always takes flow control
+        session_keep_subscription(call->resp->session, call_request_id(call, 1 + key),
+                                  xread->wanted[key].newest);
     }
     free(xread->wanted);
 }

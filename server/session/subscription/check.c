@@ -31,6 +31,9 @@ static void check_one(const struct subscription *subscription)
     assert(subscription->state != SUBSCRIPTION_LIVE || subscription->output.credit <= 0 ||
            is_ready || is_reading || waits);
     assert(!is_between_rounds || is_ready || awaits_feed);
+    // A kept subscription only waits for a match, and not for ever.
+    assert(!subscription->kept.is_kept || is_over ||
+           (awaits_feed && !is_ready && timer_is_set(&subscription->kept.expiry)));
 }
 
 void subscriptions_check(const struct service *service)

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "proto/model/kept_notice.h"
+#include "proto/model/numbered.h"
 #include "proto/model/reply.h"
 #include "proto/model/request.h"
 #include "server/delivery/feed.h"
@@ -149,6 +150,13 @@ struct subscription_output {
     struct kept_notice notice; // the last MARK_GONE points into it
 };
 
+// Between two requests of a client that polls (kept.h).
+struct subscription_kept {
+    bool is_kept; // also after it has ended in that state
+    struct event_number newest;
+    struct timer expiry;
+};
+
 // The last message.
 struct subscription_outcome {
     uint32_t reason; // enum end_reason; 0: an error
@@ -186,6 +194,7 @@ struct subscription {
     struct subscription_holes holes;
     struct subscription_numbers numbers;
     struct subscription_output output;
+    struct subscription_kept kept;
     struct subscription_outcome outcome;
 };
 

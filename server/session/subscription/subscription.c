@@ -67,6 +67,7 @@ static void subscription_let_go(struct subscription *subscription)
     waiter_deinit(&subscription->holes.waiter);
     timer_clear(&service->timers, &subscription->output.heartbeat);
     timer_clear(&service->timers, &subscription->step.idle);
+    timer_clear(&service->timers, &subscription->kept.expiry);
     subscription_leave_frontier(subscription);
     list_remove(&subscription->reading.share.link);
     subscription_drop_step(subscription);
@@ -85,7 +86,9 @@ void subscription_close(struct subscription *subscription)
     }
     list_remove(&subscription->ready_link);
     session_remove_subscription(session, subscription);
-    atomic_fetch_sub_explicit(&service->counters->subscriptions, 1, memory_order_relaxed);
+    if (!subscription->kept.is_kept) {
+        atomic_fetch_sub_explicit(&service->counters->subscriptions, 1, memory_order_relaxed);
+    }
     subscription->outcome.is_closed = true;
     if (!subscription_is_reading(subscription)) {
         subscription_free(subscription);
@@ -373,6 +376,10 @@ static bool has_item(const struct subscription *subscription)
 
 void subscription_advance(struct subscription *subscription)
 {
+    if (subscription->kept.is_kept) {
+        subscription_stop(subscription);
+        return;
+    }
     if (subscription->tails_version != subscription->session->service->tails_version) {
         subscription_skip(subscription);
         subscription_adopt_tails(subscription);

@@ -165,6 +165,52 @@ def only_the_dollar_of_redis_skips_the_backlog(folder: str) -> None:
             expect_equal(every.read()[0][1], entries[:1])
 
 
+def return_with_second_entry(cluster: Cluster) -> Node:
+    """Node 3 has the first entry of `mail`, and knows that it lacks later events."""
+    add_when_possible(cluster[1], "mail")
+    cluster.wait_equal()
+    cluster[3].stop()
+    add_when_possible(cluster[1], "mail")
+    withhold_events(cluster)
+    node = cluster[3].start()
+    cluster.wait_ready()
+    return node
+
+
+@test
+def a_loop_of_redis_reads_skips_the_backlog_only_with_a_dollar(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        node = return_with_second_entry(cluster)
+        with Resp(node.port) as new, Resp(node.port) as every, Resp(cluster[1].port) as writer:
+            first = writer.call("XRANGE", "mail", "-", "+")[0][0]
+            for reader, after in ((new, first), (every, "$")):
+                expect_equal(reader.call("XREAD", "BLOCK", "1", "STREAMS", "mail", after), None)
+            new.send("XREAD", "BLOCK", "0", "STREAMS", "mail", "$")
+            every.send("XREAD", "COUNT", "1", "BLOCK", "0", "STREAMS", "mail", first)
+            wait_until(lambda: node.status()["subscriptions"] >= 2, "both reads wait", SECONDS)
+            add_when_possible(cluster[1], "mail")
+            entries = writer.call("XRANGE", "mail", "-", "+")
+            release_events(cluster)
+            expect_equal(new.read()[0][1][0], entries[2])
+            expect_equal(every.read()[0][1], entries[1:2])
+
+
+@test
+def a_redis_reader_can_go_back_to_the_backlog_that_its_dollar_has_skipped(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        node = return_with_second_entry(cluster)
+        with Resp(node.port) as reader, Resp(cluster[1].port) as writer:
+            entries = writer.call("XRANGE", "mail", "-", "+")
+            reader.send("XREAD", "BLOCK", "0", "STREAMS", "mail", "other", "$", "$")
+            wait_until(lambda: node.status()["subscriptions"] >= 2, "the read waits", SECONDS)
+            release_events(cluster)
+            cluster.wait_equal()
+            add_when_possible(cluster[1], "other")
+            expect_equal(reader.read()[0][0], b"other")
+            reply = reader.call("XREAD", "BLOCK", "1", "STREAMS", "mail", entries[0][0])
+            expect_equal(reply, [[b"mail", entries[1:]]])
+
+
 @slow_test
 def workers_wait_until_the_peers_have_answered(folder: str) -> None:
     with Cluster(folder, 3, "--start-wait", "10m") as cluster:

@@ -271,6 +271,48 @@ def readers_that_race_with_a_writer_miss_nothing(folder):
 
 
 @test
+def a_loop_of_blocking_reads_gets_the_replies_of_redis(folder):
+    chance = random.Random(test_seed(90))
+    pair = Pair(folder)
+    readers = Resp(pair.server.port), Resp(pair.redis.socket.getpeername()[1])
+    ids = {key: ["0", *pair.add(key)] for key in "st"}
+    between = ("RESET", "HELLO 3", "SELECT 0", "MULTI|XREAD BLOCK 0 STREAMS s $|EXEC", "DEL t")
+    for _ in range(200):
+        key = chance.choice("st")
+        if chance.random() < 0.3:
+            ids[key] += pair.add(key, chance.choice((1, 3)))
+        if chance.random() < 0.2:
+            pair.same(*chance.choice((("XDEL", key, ids[key][-1]), ("XTRIM", key, "MAXLEN", 1))))
+        for line in chance.choice(between).split("|") if chance.random() < 0.2 else ():
+            for reader in readers:
+                reader.call(*line.split())
+        keys = chance.choice(("s", "st", "ts"))
+        starts = [chance.choice((ids[k][-1], ids[k][-1], ids[k][-2], "$")) for k in keys]
+        words = ("COUNT", chance.choice((1, 9)), "STREAMS", *keys, *starts)
+        expected = readers[1].call("XREAD", *words)
+        readers[0].call("PING")  # its I/O thread now knows the writer's entries
+        if expected is None and chance.random() < 0.3:
+            expect_equal(readers[0].call("XREAD", "BLOCK", 1, *words), None, f"reply to {words}")
+            continue
+        for reader in readers:  # the PONG shows that the XREAD has begun
+            reader.socket.sendall(encode("PING") + encode("XREAD", "BLOCK", 0, *words))
+            reader.read()
+        if expected is None:
+            ids[keys[-1]] += pair.add(keys[-1])
+        expect_equal(readers[0].read(), readers[1].read(), f"the reply to {words}")
+
+
+@test
+def a_loop_notices_that_its_empty_key_has_got_plain_events(folder):
+    server = Server(folder)
+    with Resp(server.port) as reader:
+        for start in ("$", 0):
+            expect_equal(reader.call("XREAD", "BLOCK", 1, "STREAMS", "/s", start), None)
+        server.produce("/s", "plain")
+        refused(reader.call("XREAD", "BLOCK", 0, "STREAMS", "/s", "$"), "WRONGTYPE")
+
+
+@test
 def a_reader_waits_on_another_node_until_that_stops(folder):
     with Cluster(folder, 3) as cluster:
         first, second = cluster[1], cluster[2]

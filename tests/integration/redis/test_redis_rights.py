@@ -178,5 +178,18 @@ def blocked_readers_end_when_their_token_is_removed(folder):
     expect_equal(shop.owner.call("XPENDING", KEY, "g")[0], 1, "pending entries")
 
 
+@test
+def a_loop_of_blocking_reads_has_the_rights_of_its_present_token(folder):
+    shop = Shop(folder)
+    other, token = shop.token(["consume"], "/other"), shop.token(["consume"])
+    read = ("XREAD", "BLOCK", 1, "STREAMS", KEY, shop.id)
+    with shop.connect(token) as reader:
+        for words, prefix in ((["AUTH", other], "NOPERM"), (["RESET"], "NOAUTH")):
+            expect_equal(reader.call(*read), None)
+            reader.call(*words)
+            expect_equal(prefix_of(reader.call(*read)), prefix, f"the answer after {words[0]}")
+            reader.call("HELLO", 2, "AUTH", "default", token)
+
+
 if __name__ == "__main__":
     main()

@@ -278,6 +278,7 @@ static bool node_step(struct cluster_node *node)
     bool has_moved = !node->is_store_frozen && store_step_commit(node->store, env_wall_ms(node));
     if (instant_reached(node->next_read, node->fixture->now) && store_step_read(node->store)) {
         node->next_read = instant_add(node->fixture->now, duration_ms(node->read_ms));
+        node->read_steps++;
         has_moved = true;
     }
     has_moved |= !node->is_index_frozen && store_step_index(node->store);

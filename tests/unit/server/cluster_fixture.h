@@ -47,6 +47,7 @@ struct cluster_node {
     int64_t clock_ahead_ms; // of the fixture's wall clock
     unsigned read_ms;       // the time between two steps of its reader
     struct instant next_read;
+    uint64_t read_steps;     // so far
     uint64_t reserve_bytes;  // of its disk; set before it is opened
     uint64_t list_bytes_max; // of its store; likewise
     char log_text[1024];     // of warnings: the last

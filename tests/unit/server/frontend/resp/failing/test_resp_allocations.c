@@ -16,6 +16,7 @@ static const char *const COMMANDS[] = {
     "XADD /a * k v;XADD /a * data x;XADD /a MAXLEN 5 * k w",
     "XRANGE /a - +;XREVRANGE /a + - COUNT 1;XLEN /a",
     "XREAD STREAMS /a /b 0 0",
+    "XREAD BLOCK 1 STREAMS /a /b 0 0;XREAD BLOCK 1 STREAMS /a $",
     "XINFO STREAM /a;EXISTS /a /b;TYPE /a;SCAN 0",
     "XGROUP CREATE /a g 0",
     "XREADGROUP GROUP g c COUNT 2 STREAMS /a >",
