@@ -1,6 +1,9 @@
 // One thread drives libmicrohttpd and the relay. A connection is suspended while it waits for its
 // reply. Each connection has a deadline, because the library's own timeout restarts with every
 // byte. All connections of a list get the same time, so the lists are sorted by deadline.
+//
+// The library accepts nobody at its limit of connections. The gateway then watches the listening
+// socket itself, and closes the connection that has been idle longest for each new visitor.
 
 #include "client-cli/serve/gateway.h"
 
@@ -31,6 +34,7 @@ enum {
     CONNECTION_BYTES = 128 * 1024,
     PARAMETERS_MAX = 512,
     POLL_MS_MAX = 60000,
+    IDLE_MS_MIN = 100, // so that the visitors of a burst do not displace each other
 };
 
 static const struct refusal TOO_LARGE = {413, "the body is larger than an event may be\n"};
@@ -44,7 +48,10 @@ struct gateway {
     const struct gateway_options *options;
     struct relay relay;
     struct MHD_Daemon *daemon;
-    struct list_node talking; // connections that wait for their client
+    int listen_fd;
+    size_t places_left;       // for further connections
+    struct list_node idle;    // connections that wait for the head of a request
+    struct list_node talking; // connections that receive a body or send a response
     struct list_node waiting; // connections that wait for a reply
     size_t waiting_count;
     size_t exchanges_count; // that are not idle
@@ -73,6 +80,7 @@ struct connection {
     struct MHD_Connection *handle;
     struct list_node node;
     struct instant deadline;
+    bool is_dropped; // it has given up its place, and the library is about to close it
     struct exchange exchange;
 };
 
@@ -83,7 +91,11 @@ static void renew_deadline(struct connection *connection)
     uint64_t ms = is_waiting ? gateway->options->timeout_ms : gateway->options->client_timeout_ms;
     connection->deadline = instant_add(clock_now(), duration_ms((int64_t)ms));
     list_remove(&connection->node);
-    list_append(is_waiting ? &gateway->waiting : &gateway->talking, &connection->node);
+    if (connection->exchange.state != EXCHANGE_IDLE) {
+        list_append(is_waiting ? &gateway->waiting : &gateway->talking, &connection->node);
+    } else if (!connection->is_dropped) {
+        list_append(&gateway->idle, &connection->node);
+    }
 }
 
 static void set_state(struct connection *connection, enum exchange_state state)
@@ -182,6 +194,13 @@ static void on_call_end(struct relay_call *call, const struct weir_event *reply,
     connection->gateway->needs_run = true;
 }
 
+// Whether a new connection waits to be accepted.
+static bool has_visitor(const struct gateway *gateway)
+{
+    struct pollfd listener = {.fd = gateway->listen_fd, .events = POLLIN};
+    return !gateway->is_stopping && poll(&listener, 1, 0) == 1;
+}
+
 static enum MHD_Result queue_answer(struct connection *connection)
 {
     static const struct header plain = {"Content-Type", "text/plain; charset=utf-8"};
@@ -192,8 +211,10 @@ static enum MHD_Result queue_answer(struct connection *connection)
         exchange->status = exchange->refusal->status;
         exchange->response = new_response(bytes_of_text(exchange->refusal->text), &plain, 1);
     }
+    bool is_last = connection->gateway->is_stopping ||
+                   (connection->gateway->places_left == 0 && has_visitor(connection->gateway));
     if (!exchange->response ||
-        (connection->gateway->is_stopping &&
+        (is_last &&
          api.MHD_add_response_header(exchange->response, "Connection", "close") != MHD_YES)) {
         return MHD_NO;
     }
@@ -268,7 +289,7 @@ static enum MHD_Result on_request(void *gateway, struct MHD_Connection *handle, 
                                   size_t *length, void **context)
 {
     struct connection *connection = *context;
-    if (!connection) {
+    if (!connection || connection->is_dropped) {
         return MHD_NO;
     }
     switch (connection->exchange.state) {
@@ -350,9 +371,12 @@ static void on_connection(void *gateway, struct MHD_Connection *handle, void **c
         }
         *connection = (struct connection){.gateway = gateway, .handle = handle};
         list_init(&connection->node);
+        assert(connection->gateway->places_left > 0);
+        connection->gateway->places_left--;
         renew_deadline(connection);
     } else if (connection) {
         connection->gateway->needs_run = true; // a full daemon can accept again
+        connection->gateway->places_left += !connection->is_dropped;
         reset_exchange(connection);
         list_remove(&connection->node);
         free(connection);
@@ -371,6 +395,26 @@ static struct instant first_deadline(const struct list_node *list)
     return list_is_empty(list) ? INSTANT_NEVER : connection_at(list->next)->deadline;
 }
 
+static void drop_first(struct list_node *list)
+{
+    struct connection *connection = connection_at(list->next);
+    assert(connection->exchange.state != EXCHANGE_WAITING);
+    cut_off(connection->handle);
+    list_remove(&connection->node);
+    connection->gateway->places_left += !connection->is_dropped;
+    connection->is_dropped = true;
+}
+
+// Returns the time from which a new visitor may displace an idle connection.
+static struct instant displacement_at(const struct gateway *gateway)
+{
+    if (gateway->places_left > 0 || gateway->is_stopping || list_is_empty(&gateway->idle)) {
+        return INSTANT_NEVER;
+    }
+    int64_t early_ms = (int64_t)gateway->options->client_timeout_ms - IDLE_MS_MIN;
+    return instant_add(first_deadline(&gateway->idle), duration_ms(early_ms > 0 ? -early_ms : 0));
+}
+
 static void enforce_deadlines(struct gateway *gateway)
 {
     struct instant now = clock_now();
@@ -379,8 +423,13 @@ static void enforce_deadlines(struct gateway *gateway)
         relay_give_up(&gateway->relay, &connection_at(gateway->waiting.next)->exchange.call);
     }
     while (instant_reached(first_deadline(&gateway->talking), now)) {
-        cut_off(connection_at(gateway->talking.next)->handle);
-        list_remove(gateway->talking.next);
+        drop_first(&gateway->talking);
+    }
+    while (instant_reached(first_deadline(&gateway->idle), now)) {
+        drop_first(&gateway->idle);
+    }
+    if (instant_reached(displacement_at(gateway), now) && has_visitor(gateway)) {
+        drop_first(&gateway->idle);
     }
 }
 
@@ -408,10 +457,12 @@ static void await_work(struct gateway *gateway)
 {
     const union MHD_DaemonInfo *info =
         api.MHD_get_daemon_info(gateway->daemon, MHD_DAEMON_INFO_EPOLL_FD);
+    bool may_displace = instant_reached(displacement_at(gateway), clock_now());
     struct pollfd fds[] = {
         {.fd = -1},
         {.fd = info->epoll_fd, .events = POLLIN},
         {.fd = gateway->is_stopping ? -1 : gateway->cli->wake_fd, .events = POLLIN},
+        {.fd = may_displace ? gateway->listen_fd : -1, .events = POLLIN},
     };
     MHD_UNSIGNED_LONG_LONG ms;
     if (api.MHD_get_timeout(gateway->daemon, &ms) != MHD_YES || ms > POLL_MS_MAX) {
@@ -420,6 +471,8 @@ static void await_work(struct gateway *gateway)
     struct instant until = instant_add(clock_now(), duration_ms((int64_t)ms));
     until = instant_earlier(until, first_deadline(&gateway->waiting));
     until = instant_earlier(until, first_deadline(&gateway->talking));
+    until = instant_earlier(until, first_deadline(&gateway->idle));
+    until = may_displace ? until : instant_earlier(until, displacement_at(gateway));
     if (gateway->status == 0) {
         bool wants_output = false;
         fds[0].fd = weir_descriptor(gateway->relay.weir, &wants_output);
@@ -458,6 +511,8 @@ static int listen_and_serve(struct gateway *gateway)
         cli_say("%s", reason.text);
         return STATUS_FAILURE;
     }
+    gateway->listen_fd = fd;
+    gateway->places_left = connections_max;
     // clang-format off
     gateway->daemon = api.MHD_start_daemon(
         MHD_USE_EPOLL | MHD_ALLOW_SUSPEND_RESUME, 0, NULL, NULL, on_request, gateway,
@@ -492,6 +547,7 @@ int gateway_run(const struct cli *cli, const struct gateway_options *options)
         return STATUS_FAILURE;
     }
     struct gateway gateway = {.cli = cli, .options = options, .needs_run = true};
+    list_init(&gateway.idle);
     list_init(&gateway.talking);
     list_init(&gateway.waiting);
     int status = relay_open(&gateway.relay, cli, options, on_call_end);

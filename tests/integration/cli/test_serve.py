@@ -260,6 +260,35 @@ def waiting_requests_are_bounded_and_finished_at_a_stop(folder: str) -> None:
 
 
 @test
+def a_visitor_displaces_the_connection_that_has_been_idle_longest(folder: str) -> None:
+    places = 512 + 2
+    site = Site(Server(folder), "--max-waiting", "2", "--client-timeout", "10m")
+    waiting = site.send()
+    request = site.take()
+    uploading = site.raw(b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 2\r\n\r\na")
+    foreign = {"headers": {"Host": "elsewhere"}}
+
+    def visit() -> socket.socket:
+        visitor = site.send(**foreign)
+        response = visitor.getresponse()
+        expect_equal((response.status, response.read() != b""), (403, True))
+        return visitor.sock
+
+    idle = [visit(), site.raw(b""), site.raw(b"GET / HTTP/1.1\r\nHost: lo")]
+    visitors = [visit()]
+    visitors += [site.raw(b"") for _ in range(places - 6)]
+    visitors += [visit() for _ in idle]
+    expect_equal([connection.recv(1) for connection in idle], [b""] * len(idle))
+    expect_equal(select.select(visitors[:1], [], [], 0)[0], [], "a connection closed needlessly")
+    site.reply(request, "done")
+    expect_equal(waiting.getresponse().read(), b"done")
+    uploading.sendall(b"b")
+    site.reply(site.take(), "done")
+    expect_equal(uploading.recv(12), b"HTTP/1.1 200")
+    site.stop()
+
+
+@test
 def a_client_that_trickles_is_disconnected(folder: str) -> None:
     site = Site(Server(folder), "--client-timeout", "300ms")
     for start in b"X: ", b"Content-Length: 9999\r\n\r\n":
