@@ -316,8 +316,9 @@ static bool outlasts_busy(struct weir *weir, struct standing *standing, struct b
     bool is_bounded =
         weir->reconnect == WEIR_RECONNECT_NEVER ||
         (weir->reconnect == WEIR_RECONNECT_LATER && standing->request.end != END_NEVER);
-    return standing->has_begun || !is_bounded ||
-           weir_try_next_node(weir, &standing->refusals, true, text);
+    // A node confirms a read of the latest events before it knows whether they fit its memory.
+    bool is_served = standing->request.is_latest ? standing->delivered > 0 : standing->has_begun;
+    return is_served || !is_bounded || weir_try_next_node(weir, &standing->refusals, true, text);
 }
 
 // The subscription's own cursor stays before the removed events, so a program that saves it does

@@ -389,15 +389,17 @@ bool store_port_may_have_erased(struct store_port *port, const struct original_n
 // while a step is in the store. Free it before the store is closed.
 
 #define TEXT_LATEST_FULL                                                                           \
-    "this node has no memory left to track the latest event of so many namespaces: use a "         \
-    "narrower "                                                                                    \
-    "pattern, run fewer such reads at once, or raise max_memory_mb"
+    "other reads of the latest events use up this node's memory for them: try again later, use "   \
+    "another node or a narrower pattern, or raise max_memory_mb"
+#define TEXT_LATEST_TOO_MANY                                                                       \
+    "this node cannot track the latest event of so many namespaces, even without other reads: "    \
+    "use a narrower pattern, or raise max_memory_mb"
 
 // A step of READ_LATEST may end with the result STORE_LATEST_WAITS: other such reads have the
 // memory that it needs. It has read nothing and holds nothing. Submit it again after
-// LATEST_WAIT_MS, and let the others go on meanwhile. It fails with TEXT_LATEST_FULL after
+// LATEST_WAIT_MS, and let the others go on meanwhile. It fails with ERR_BUSY after
 // LATEST_WAITS_MAX such steps, or at once if it does not fit beside the tables that have had
-// latest_end_reading.
+// latest_end_reading. ERR_LIMIT: it exceeds latest_bytes_max alone, so another try is useless.
 enum { STORE_LATEST_WAITS = 6, LATEST_WAIT_MS = 50, LATEST_WAITS_MAX = 60000 / LATEST_WAIT_MS };
 
 struct latest *latest_new(struct store *store); // returns NULL if there is no memory
@@ -410,7 +412,7 @@ void latest_reset(struct latest *latest);
 // follow. If no tail follows either, use latest_reset.
 void latest_end_reading(struct latest *latest);
 
-// Records the id. LATEST_SUPERSEDED: the namespace has this id or a higher id already. ERR_LIMIT:
+// Records the id. LATEST_SUPERSEDED: the namespace has this id or a higher id already. ERR_BUSY:
 // the store's tables have reached latest_bytes_max. ERR_MEMORY.
 enum { LATEST_SUPERSEDED = 1 };
 int latest_raise(struct latest *latest, struct bytes name, struct event_id id) MUST_CHECK;

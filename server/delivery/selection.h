@@ -37,7 +37,7 @@ void selection_scratch_deinit(struct selection_scratch *scratch);
 struct block *selection_scratch_block(const struct selection_scratch *scratch, uint32_t events);
 
 // Returns a block of slices with the selected events of the part, or NULL if none is selected. That
-// is a new reference to the part's block if it already fits. ERR_MEMORY, ERR_CORRUPT; ERR_LIMIT as
+// is a new reference to the part's block if it already fits. ERR_MEMORY, ERR_CORRUPT; ERR_BUSY as
 // latest_raise.
 int selection_apply(const struct selection *selection, const struct block_part *part,
                     struct selection_scratch *scratch, struct block **block_out) MUST_CHECK;

@@ -12,7 +12,7 @@
 #include "storage/read/readers.h"
 #include "storage/store_state.h"
 
-enum { SLOTS_MIN = 64 };
+enum { SLOTS_MIN = 8 }; // thousands of tails may each follow a single name
 
 struct latest_slot {
     uint64_t counter; // 0: the slot is free
@@ -65,14 +65,14 @@ static void budget_refund(struct latest *latest, size_t bytes)
     budget_lower(latest, memory);
 }
 
-// Allocates zeroed memory from the budget. ERR_LIMIT, ERR_MEMORY.
+// Allocates zeroed memory from the budget. ERR_BUSY, ERR_MEMORY.
 static int budget_allocate(struct latest *latest, size_t bytes, void **memory_out)
 {
     struct latest_memory memory = latest->memory;
     memory.used += bytes;
     if (!budget_change(latest, memory)) {
         latest->wanted_bytes = memory.used;
-        return ERR_LIMIT;
+        return ERR_BUSY;
     }
     *memory_out = calloc(1, bytes);
     if (*memory_out == NULL) {
@@ -138,16 +138,19 @@ int latest_wait(struct latest *latest)
     latest_restart(latest);
     budget_lower(latest, (struct latest_memory){0});
     latest->phase = LATEST_WAITING;
+    if (latest->wanted_bytes > readers_bytes_max(latest->store)) {
+        return ERR_LIMIT;
+    }
     uint64_t lasting = atomic_load(&latest->store->readers->lasting_bytes);
     bool can_fit = lasting + latest->wanted_bytes <= readers_bytes_max(latest->store);
-    return can_fit && ++latest->waits_count <= LATEST_WAITS_MAX ? STORE_LATEST_WAITS : ERR_LIMIT;
+    return can_fit && ++latest->waits_count <= LATEST_WAITS_MAX ? STORE_LATEST_WAITS : ERR_BUSY;
 }
 
 int latest_reserve(struct latest *latest)
 {
     assert(latest->phase == LATEST_WAITING && latest->memory.used == 0);
     if (!budget_change(latest, (struct latest_memory){.reserved = latest->wanted_bytes})) {
-        return ERR_LIMIT;
+        return ERR_BUSY;
     }
     latest->phase = LATEST_NEW;
     return 0;

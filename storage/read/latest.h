@@ -46,11 +46,12 @@ struct latest {
 // Empties the table and forgets the progress of the search, but keeps the reservation.
 void latest_restart(struct latest *latest);
 
-// After ERR_LIMIT: gives back all memory, and enters LATEST_WAITING. Returns STORE_LATEST_WAITS, or
-// ERR_LIMIT if the memory cannot become free, or the read has waited too often.
+// After ERR_BUSY: gives back all memory, and enters LATEST_WAITING. Returns STORE_LATEST_WAITS;
+// ERR_BUSY if tails have the memory, or the read has waited too often; ERR_LIMIT if the whole
+// budget is too small.
 int latest_wait(struct latest *latest) MUST_CHECK;
 
-// Leaves LATEST_WAITING with the memory that was refused, or returns ERR_LIMIT.
+// Leaves LATEST_WAITING with the memory that was refused, or returns ERR_BUSY.
 int latest_reserve(struct latest *latest) MUST_CHECK;
 
 // Empties the table, but keeps `ids` and the progress of the search.
@@ -59,5 +60,5 @@ void latest_clear_names(struct latest *latest);
 // Whether the id is among the first `removed_count` entries of `ids`.
 bool latest_is_removed(const struct latest *latest, struct event_id id);
 
-// Replaces `ids`. ERR_MEMORY, ERR_LIMIT as latest_raise.
+// Replaces `ids`. ERR_MEMORY, ERR_BUSY as latest_raise.
 int latest_sort(struct latest *latest) MUST_CHECK;

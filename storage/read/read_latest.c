@@ -585,9 +585,12 @@ int read_step_latest(struct store *store, struct read *read)
     }
     err = run_phase(&step);
     step_deinit(&step);
-    int result = err == ERR_LIMIT ? latest_wait(read->latest.table) : err;
-    if (result == ERR_LIMIT) {
+    int result = err == ERR_BUSY ? latest_wait(read->latest.table) : err;
+    if (result == ERR_BUSY) {
         return reason_set(&read->reason, result, TEXT_LATEST_FULL);
+    }
+    if (err == ERR_BUSY && result == ERR_LIMIT) {
+        return reason_set(&read->reason, result, TEXT_LATEST_TOO_MANY);
     }
     if (result < 0) {
         return result;

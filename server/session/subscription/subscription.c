@@ -261,7 +261,7 @@ bool subscription_cut(struct subscription *subscription, struct block_part *part
     }
     if (err) {
         subscription_fail(subscription, wire_error_of(err),
-                          err == ERR_LIMIT ? TEXT_LATEST_FULL : err_text(err));
+                          err == ERR_BUSY ? TEXT_LATEST_FULL : err_text(err));
     }
     return err == 0;
 }

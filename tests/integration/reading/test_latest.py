@@ -5,7 +5,7 @@ import json
 import os
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from http.client import HTTPConnection
+from http.client import HTTPConnection, IncompleteRead
 
 from harness.cluster import Cluster
 from harness.http_requests import LINES, ask, post
@@ -108,6 +108,26 @@ def too_many_namespaces_are_refused_and_the_memory_returns(folder):
     for part in range(4):
         listing = server.weir("consume", "--latest", "-n", f"/{part}/*", "--output", "raw")
         expect_equal(len(listing.stdout), 55000)
+    server.stop()
+
+
+@test
+def a_read_is_busy_while_tails_have_the_memory(folder):
+    server = Server(folder)
+    store(server, [(f"/keys/{i}", "") for i in range(60000)])
+    tail, _ = (follow(server, "--latest") for _ in range(2))
+    refused = server.weir("consume", "--latest", status=None, seconds=60)
+    expect(refused.status != 0 and "try again later" in refused.stderr, refused.stderr)
+    expect_equal(refused.stdout, "")
+    try:
+        expect(False, "HTTP gave a whole answer", get(server, "latest")[:1])
+    except IncompleteRead as broken:
+        expect(b'"busy"' in broken.partial, broken.partial)
+    waiting = server.weir_start("consume", "--latest", "--tail", "--output", "json")
+    waiting.stderr.wait_line("raise max_memory_mb", 30)
+    tail.kill()
+    waiting.stdout.wait_line("/keys/59999", 60)
+    expect_equal(len(waiting.stdout.lines()), 60000)
     server.stop()
 
 

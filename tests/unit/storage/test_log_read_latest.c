@@ -290,8 +290,28 @@ START_TEST(a_read_fails_if_its_memory_does_not_become_free)
         waits += reads[1].result == STORE_LATEST_WAITS;
     }
     ck_assert_uint_eq(waits, _i == STALLED ? LATEST_WAITS_MAX : 0);
-    ck_assert_int_eq(reads[1].result, ERR_LIMIT);
-    ck_assert_str_eq(reads[1].reason.text, TEXT_LATEST_FULL);
+    ck_assert_int_eq(reads[1].result, _i == TOO_SMALL ? ERR_LIMIT : ERR_BUSY);
+    ck_assert_str_eq(reads[1].reason.text,
+                     _i == TOO_SMALL ? TEXT_LATEST_TOO_MANY : TEXT_LATEST_FULL);
+    crowd_end(&fixture, reads);
+}
+END_TEST
+
+START_TEST(thousands_of_tails_of_one_name_fit_the_smallest_budget)
+{
+    enum { TAILS = 16384 };
+    static struct latest *tables[TAILS];
+    struct log_fixture fixture;
+    struct read reads[CROWD];
+    crowd_begin(&fixture, reads);
+    fixture.store->config.latest_bytes_max = MEMORY_BYTES_MIN / 8;
+    for (unsigned i = 0; i < TAILS; i++) {
+        tables[i] = latest_new(fixture.store);
+        ck_assert_int_eq(latest_raise(tables[i], bytes_of_text("/a"), (struct event_id){1, 1}), 0);
+    }
+    for (unsigned i = 0; i < TAILS; i++) {
+        latest_free(tables[i]);
+    }
     crowd_end(&fixture, reads);
 }
 END_TEST
@@ -302,6 +322,7 @@ int main(void)
     suite_add(suite, latest_events_agree_with_the_model);
     suite_add(suite, searches_and_reads_of_many_chunks_continue_in_the_next_step);
     suite_add(suite, reads_that_do_not_fit_together_wait_for_each_other);
+    suite_add(suite, thousands_of_tails_of_one_name_fit_the_smallest_budget);
     suite_add_loop(suite, a_read_fails_if_its_memory_does_not_become_free, 0, 3);
     return check_main(suite);
 }
