@@ -301,6 +301,7 @@ struct request_take {
     struct bytes rights; // as in request_attach
     bool is_named; // `holder` is a named holder, even if empty: it gets further events each time
     uint32_t per_key_max; // events of one group key; 0 means 1
+    uint32_t bytes_max;   // of the events, which one run may exceed; 0: the coordinator's limit
 };
 
 enum settle_kind {

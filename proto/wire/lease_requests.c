@@ -15,6 +15,7 @@ void unpack_take(struct unpack *unpack, struct request_take *take)
     take->rights = unpack_bin(unpack, "the client's rights");
     take->is_named = unpack_bool(unpack, "named");
     take->per_key_max = 0;
+    take->bytes_max = 0;
 }
 
 void unpack_settle(struct unpack *unpack, struct request_settle *settle)

@@ -733,7 +733,8 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
         taken = unpack_subscriptions_tail(unpack, more, &request->subscriptions);
     } else if (request->kind == REQUEST_TAKE && more >= 1) {
         request->take.per_key_max = unpack_u32(unpack, "events per key");
-        taken = 1;
+        request->take.bytes_max = more >= 2 ? unpack_u32(unpack, "bytes at most") : 0;
+        taken = more < 2 ? more : 2;
     } else if (request->kind == REQUEST_REMOVE && more >= 1) {
         request->remove.clock_ms = unpack_uint(unpack, UINT64_MAX, "the clock");
         taken = 1;

@@ -547,7 +547,8 @@ static void pack_extend(struct pack *pack, const struct request *request, struct
 static void pack_take(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_take *take = &request->take;
-    pack_envelope(pack, request, out, take->per_key_max > 0);
+    uint32_t optional = take->bytes_max > 0 ? 2 : take->per_key_max > 0;
+    pack_envelope(pack, request, out, optional);
     pack_after(pack, &take->after);
     pack_text(pack, take->name);
     pack_bin(pack, take->holder);
@@ -556,8 +557,11 @@ static void pack_take(struct pack *pack, const struct request *request, struct b
     pack_text(pack, take->client);
     pack_bin(pack, take->rights);
     pack_bool(pack, take->is_named);
-    if (take->per_key_max > 0) {
+    if (optional >= 1) {
         pack_uint(pack, take->per_key_max);
+    }
+    if (optional >= 2) {
+        pack_uint(pack, take->bytes_max);
     }
 }
 

@@ -10,6 +10,8 @@
 #include "proto/model/slice.h"
 #include "server/durable/holders.h"
 
+enum { SPARE_BYTES_MAX = 1024 }; // so few unused bytes of a block are not worth a copy
+
 // A run that comes again, being read, or waiting for that; or that follows one to the same
 // consumer.
 struct redelivery {
@@ -149,13 +151,31 @@ int deliver_check_rights(const struct hosting *hosting, struct bytes encoded, en
     return err;
 }
 
+// A worker that stops reading would keep the whole block, but its window counts only the piece.
+// Without memory the piece stays as it is.
+static void copy_if_small_part(struct piece *piece)
+{
+    bool is_small_part = piece->block->capacity - piece->length > piece->length + SPARE_BYTES_MAX;
+    struct block *copy = is_small_part ? block_new(piece->block->kind, piece->length) : NULL;
+    if (!copy) {
+        return;
+    }
+    memcpy(copy->data, piece->block->data + piece->offset, piece->length);
+    copy->length = piece->length;
+    copy->events = (uint32_t)piece->events;
+    copy->lacks_ttl = piece->block->lacks_ttl;
+    block_unref(piece->block);
+    piece->block = copy;
+    piece->offset = 0;
+}
+
 void deliver_flush(struct hosting *hosting)
 {
     struct recipient *recipient = hosting->piece_to;
     if (!recipient) {
         return;
     }
-    const struct piece piece = hosting->piece;
+    struct piece piece = hosting->piece;
     hosting->piece_to = NULL;
     hosting->piece.block = NULL;
     int err = deliver_check_rights(hosting, recipient->rights, piece.block->kind,
@@ -163,6 +183,9 @@ void deliver_flush(struct hosting *hosting)
     recipient->is_denied |= err == ERR_DENIED;
     struct letter *letter = err || recipient->is_short ? NULL : letter_new(LETTER_ASSIGNED);
     if (letter) {
+        if (!recipient->is_holder) { // the answer to a TAKE is a copy anyway
+            copy_if_small_part(&piece);
+        }
         letter->block = piece.block;
         letter->offset = piece.offset;
         letter->length = piece.length;

@@ -260,7 +260,7 @@ static bool is_batch_complete(const struct holder *holder)
         return true;
     }
     return holder->recipient.redeliveries == 0 &&
-           (holder->is_overtaken ||
+           (holder->is_overtaken || holder->recipient.credit <= 0 ||
             holder_in_flight(holder) >= job->call->request.take.events_max || is_batch_late(job) ||
             has_seen_everything(job));
 }
@@ -335,6 +335,31 @@ static void seat_job(struct lease_job *job, struct holder *holder)
     host_mark(job->hosting);
 }
 
+static uint32_t batch_bytes_max(const struct lease_job *job)
+{
+    uint32_t bytes = job->call->request.take.bytes_max;
+    assert(bytes > 0 && bytes <= TAKEN_BYTES_MAX);
+    return bytes;
+}
+
+static void lower_credit(struct holder *holder, uint32_t bytes_max)
+{
+    if (holder->state == HOLDER_WAITING && bytes_max < holder->bytes_max) {
+        group_spend(holder->hosting->group, holder->recipient.id, holder->bytes_max - bytes_max);
+        holder->recipient.credit -= holder->bytes_max - bytes_max;
+        holder->bytes_max = bytes_max;
+    }
+}
+
+void holders_shrink_take(struct lease_job *job, uint32_t bytes_max)
+{
+    assert(bytes_max > 0 && bytes_max <= batch_bytes_max(job));
+    job->call->request.take.bytes_max = bytes_max;
+    if (job->holder) {
+        lower_credit(job->holder, bytes_max);
+    }
+}
+
 // Gives the job its holder, unless that must first finish the reads for another limit. ERR_BUSY and
 // ERR_MEMORY come with a reason.
 static int find_place(struct lease_job *job, struct reason *reason)
@@ -368,8 +393,10 @@ static int find_place(struct lease_job *job, struct reason *reason)
             return err;
         }
         holder->is_collector = is_named_take(job);
-        groups_credit(&holder->recipient, is_named_take(job) ? TAKEN_BYTES_MAX : TAKE_BYTES);
+        holder->bytes_max = batch_bytes_max(job);
+        groups_credit(&holder->recipient, holder->bytes_max);
     }
+    lower_credit(holder, batch_bytes_max(job));
     holder->events_max = events_max;
     seat_job(job, holder);
     return 0;

@@ -53,6 +53,7 @@ struct holder {
     struct lease_job *job;       // the request that gets `deliveries`, or NULL
     struct list_node deliveries; // ASSIGNED letters
     uint32_t events_max;         // of the TAKE for which it waits or collects
+    uint32_t bytes_max;          // the credit that it has been given for that TAKE
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
     struct instant seen_at;      // NAMED: of its last request
     bool is_collector;           // its events move to a named holder with the answer
@@ -76,6 +77,9 @@ void holders_submit(struct groups *groups, struct lease_job *job);
 
 // Withdraws a waiting job without finishing it. Events that no answer has named go back.
 void holders_cancel(struct lease_job *job);
+
+// Lowers the `bytes_max` of a TAKE, whether it is waiting or not. It keeps the events that it has.
+void holders_shrink_take(struct lease_job *job, uint32_t bytes_max);
 
 // Answers jobs, and releases holders without events. Call it after the group's deliveries. Returns
 // when it must be called again.

@@ -14,6 +14,7 @@
 #include "proto/model/subscription_row.h"
 #include "server/durable/attachments_state.h"
 #include "server/durable/holders.h"
+#include "server/durable/take_window.h"
 
 enum {
     CALLS_BYTES_MAX = 128 * 1024 * 1024, // of the open calls of a node
@@ -42,6 +43,7 @@ struct lease_call {
     struct peer_forwards *peer;  // the coordinator, while the call is forwarded
     uint64_t channel;            // of the link to `asker` or `peer`
     struct buffer cursor;        // job.need, encoded for `peer`
+    struct take_window window;
     struct timer retry;
     uint32_t retries;
     bool is_hurried;      // its next retry does not pause
@@ -158,6 +160,7 @@ static void call_end(struct lease_call *call)
     tree_remove(&attachments->calls, &call->by_session);
     list_remove(&call->link);
     attachments->calls_bytes -= call->bytes;
+    take_window_close(&call->window);
     send_answer(attachments, call->asker, call->job.call);
     version_vector_deinit(&call->job.need);
     buffer_deinit(&call->cursor);
@@ -450,8 +453,11 @@ static void call_begin(struct attachments *attachments, struct call *carried,
         call_fail(call, WIRE_INVALID_ARGUMENT, reason.text);
     } else if (attachments->calls_bytes > CALLS_BYTES_MAX) {
         call_fail(call, WIRE_BUSY, "too many requests for events are open: try again later");
-    } else if (set_need(call, after) || (asker && channel_add(&asker->guest_calls, call->channel,
-                                                              call, FORWARD_CHANNELS_MAX))) {
+    } else if (set_need(call, after) ||
+               (is_take(call) &&
+                take_window_open(&call->window, attachments->service, &call->job)) ||
+               (asker &&
+                channel_add(&asker->guest_calls, call->channel, call, FORWARD_CHANNELS_MAX))) {
         call_fail(call, WIRE_BUSY, TEXT_NO_MEMORY);
     } else {
         call_place(call);

@@ -1,5 +1,8 @@
 // A consumer lives as long as its connection wants it and the first loop knows it: the one says so
 // by DETACH, the other by GONE, which is the last letter. Until then its session stays.
+//
+// The coordinator gets the client's credit one window at a time, as the connection sends the
+// events. So the jobs of a client that does not read stay in the log, and other workers get them.
 
 #include "server/session/consumer.h"
 
@@ -16,9 +19,12 @@
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/stripping.h"
+#include "server/session/subscription_limit.h"
 #include "server/session/waiter.h"
 
 enum { SENDING_MS = 200 }; // so often the first loop hears that a client is still being sent to
+
+#define WINDOW_BYTES_MAX ((size_t)MIB)
 
 struct consumer {
     struct list_node link;       // of the session's
@@ -36,6 +42,9 @@ struct consumer {
     uint64_t delivered_end; // of the last of them, in bytes of the connection's output
     uint64_t answers_ahead; // of the session: those that END follows
     uint64_t credit_unpaid; // bytes that were sent beyond those that the coordinator has charged
+    uint64_t credit_kept;   // the client's credit that the coordinator has not been given
+    int64_t credit_passed;  // given to the coordinator, less the bytes that have been sent
+    struct window window;   // limits credit_passed
     uint32_t acks_open;     // in the first loop
     uint32_t heartbeat_ms;
     struct timer heartbeat;
@@ -81,6 +90,7 @@ static void consumer_free(struct consumer *consumer)
     }
     timer_clear(&consumer->session->service->timers, &consumer->heartbeat);
     waiter_deinit(&consumer->waiter);
+    window_release(&consumer->window, &consumer->session->service->node->window_budget);
     letter_free(consumer->attach ? &consumer->attach->letter : NULL);
     letter_free(consumer->taken);
     letter_free(consumer->last);
@@ -148,6 +158,7 @@ static void consumer_close(struct consumer *consumer)
     list_remove(&consumer->stop_link);
     list_remove(&consumer->link);
     atomic_fetch_sub_explicit(&session->service->counters->subscriptions, 1, memory_order_relaxed);
+    subscription_limit_remove(session);
     give_back(consumer);
     detach(consumer);
     free_if_done(consumer);
@@ -328,8 +339,9 @@ static struct consumer *consumer_new(struct session *session, const struct reque
     consumer->attach->takes_chunks =
         session_takes_chunks(session) &&
         (session_takes_numbers(session) || !service_may_hold_numbers(session->service));
-    uint64_t *credit = &consumer->attach->request.attach.credit_bytes;
-    *credit = *credit > 0 ? sensible_credit(*credit) : SUBSCRIPTION_CREDIT_BYTES_DEFAULT;
+    uint64_t credit = request->attach.credit_bytes;
+    consumer->credit_kept =
+        credit > 0 ? sensible_credit(credit) : SUBSCRIPTION_CREDIT_BYTES_DEFAULT;
     return consumer;
 }
 
@@ -342,9 +354,21 @@ static void end_attach(struct consumer *consumer, enum wire_error error, const c
     make_ready(consumer);
 }
 
+// Counts as much of the kept credit as passed as the window has room for. Returns that amount.
+static uint64_t fill_window(struct consumer *consumer)
+{
+    int64_t room = (int64_t)window_bytes(consumer->window) - consumer->credit_passed;
+    uint64_t bytes = room > 0 ? (uint64_t)room : 0;
+    bytes = bytes < consumer->credit_kept ? bytes : consumer->credit_kept;
+    consumer->credit_kept -= bytes;
+    consumer->credit_passed += (int64_t)bytes;
+    return bytes;
+}
+
 static void post_attach(struct consumer *consumer)
 {
     struct service *service = consumer->session->service;
+    consumer->attach->request.attach.credit_bytes = fill_window(consumer);
     if (!letter_send(service, &consumer->attach->letter)) {
         end_attach(consumer, ask_closed_error(service), ask_closed_text(service));
         return;
@@ -373,6 +397,9 @@ void consumer_attach(struct session *session, const struct request *request)
                              "this cluster has no numbered events yet: run `weir cluster upgrade'");
         return;
     }
+    if (subscription_limit_refuses(session, request->id)) {
+        return;
+    }
     struct consumer *consumer = consumer_new(session, request);
     int err = consumer ? waiter_take_after(&consumer->waiter, &request->attach.after) : ERR_MEMORY;
     bool waits = err == 0 && !waiter_is_covered(&consumer->waiter);
@@ -390,6 +417,7 @@ void consumer_attach(struct session *session, const struct request *request)
     session_launched(session);
     list_append(&session->consumers, &consumer->link);
     atomic_fetch_add_explicit(&session->service->counters->subscriptions, 1, memory_order_relaxed);
+    subscription_limit_add(session);
     session->open_requests--; // it answers for itself
     if (!waits) {
         post_attach(consumer);
@@ -458,17 +486,30 @@ static bool post_credit(struct consumer *consumer, uint64_t bytes)
     return true;
 }
 
+// Refills the window once half of it has been sent. It doubles each time, if the budget allows.
+static void pass_credit(struct consumer *consumer)
+{
+    int64_t window = (int64_t)window_bytes(consumer->window);
+    if (!consumer->is_known || consumer->credit_kept == 0 || consumer->credit_passed > window / 2) {
+        return;
+    }
+    int64_t credit = (int64_t)consumer->credit_kept + consumer->credit_passed;
+    size_t wanted = credit > 2 * window ? 2 * (size_t)window : credit > 0 ? (size_t)credit : 0;
+    window_resize(&consumer->window, &consumer->session->service->node->window_budget,
+                  wanted < WINDOW_BYTES_MAX ? wanted : WINDOW_BYTES_MAX);
+    uint64_t bytes = fill_window(consumer);
+    if (bytes > 0 && !post_credit(consumer, bytes)) {
+        end_here(consumer, 0, WIRE_BUSY, "the node is out of memory");
+    }
+}
+
 void consumer_add_credit(struct consumer *consumer, uint64_t bytes)
 {
     uint64_t repaid = bytes < consumer->credit_unpaid ? bytes : consumer->credit_unpaid;
     consumer->credit_unpaid -= repaid;
     bytes = sensible_credit(bytes - repaid);
-    if (consumer->attach) { // it waits
-        uint64_t *credit = &consumer->attach->request.attach.credit_bytes;
-        *credit = sensible_credit(*credit + bytes);
-    } else if (bytes > 0 && consumer->is_known && !post_credit(consumer, bytes)) {
-        end_here(consumer, 0, WIRE_BUSY, "the node is out of memory");
-    }
+    consumer->credit_kept = sensible_credit(consumer->credit_kept + bytes);
+    pass_credit(consumer);
 }
 
 void session_sending(struct session *session, uint64_t sent)
@@ -627,6 +668,8 @@ static void strip_delivery(struct consumer *consumer, struct session_item *item)
 bool consumer_take(struct list_node *ready_link, struct session_item *item_out)
 {
     struct consumer *consumer = container_of(ready_link, struct consumer, ready_link);
+    // A front end asks for the next item when it has sent most of the previous one.
+    consumer->credit_passed -= consumer->taken ? (int64_t)consumer->taken->length : 0;
     letter_free(consumer->taken);
     consumer->taken = NULL;
     if (consumer->is_over) {
@@ -636,6 +679,7 @@ bool consumer_take(struct list_node *ready_link, struct session_item *item_out)
     if (waits_to_end(consumer)) {
         return false;
     }
+    pass_credit(consumer);
     *item_out = (struct session_item){.head = {.id = consumer->id}};
     struct list_node *link = list_first(&consumer->inbox);
     if (!link && !consumer->is_heartbeat_due) {

@@ -32,6 +32,7 @@ int node_new(const struct node_config *config, struct node **node_out)
     node->append_bytes_max = config->append_bytes_max > 0 ? config->append_bytes_max : UINT64_MAX;
     node->step_budget.bytes_max =
         config->reader_bytes_max > 0 ? config->reader_bytes_max : READER_BYTES_DEFAULT;
+    node->window_budget.bytes_max = node->step_budget.bytes_max;
     node->after_timeout_ms = config->after_timeout_ms;
     node->cluster_timeout_ms = config->cluster_timeout_ms;
     node->follower_timeout_ms = config->follower_timeout_ms;

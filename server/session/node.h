@@ -10,6 +10,7 @@
 #include "proto/base/instant.h"
 #include "proto/model/alarm.h"
 #include "server/delivery/step_budget.h"
+#include "server/delivery/window_budget.h"
 #include "server/session/cluster_view.h"
 #include "server/session/former_clusters.h"
 #include "server/session/metrics.h"
@@ -54,6 +55,8 @@ struct node {
     struct missing_causes causes;
     struct reported_end reported_end;
     struct step_budget step_budget;
+    struct window_budget window_budget;
+    atomic_size_t client_subscriptions; // and attached consumers; see subscription_limit.h
     uint32_t after_timeout_ms;
     uint32_t cluster_timeout_ms;
     uint32_t follower_timeout_ms;

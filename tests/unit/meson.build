@@ -347,6 +347,7 @@ unit_tests += {
       'leases',
       'pending',
       'relayed_jobs',
+      'slow_workers',
     ],
     'sources': files('server/cluster_fixture.c', 'server/durable/groups_fixture.c'),
   },

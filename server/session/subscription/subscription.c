@@ -20,6 +20,7 @@
 #include "server/session/session.h"
 #include "server/session/stripping.h"
 #include "server/session/subscription/stranded.h"
+#include "server/session/subscription_limit.h"
 
 enum {
     PROGRESS_MS = 1000, // a mark after so long without a match, while there is something to read
@@ -89,6 +90,7 @@ void subscription_close(struct subscription *subscription)
     if (!subscription->kept.is_kept) {
         atomic_fetch_sub_explicit(&service->counters->subscriptions, 1, memory_order_relaxed);
     }
+    subscription_limit_remove(session);
     subscription->outcome.is_closed = true;
     if (!subscription_is_reading(subscription)) {
         subscription_free(subscription);
@@ -620,6 +622,9 @@ void subscription_submit(struct session *session, const struct request *request)
         session_answer_error(session, request->id, code, "%s", wrong);
         return;
     }
+    if (subscription_limit_refuses(session, request->id)) {
+        return;
+    }
     int err = subscribe_make_filter(session, subscribe, &filter, &code, &reason);
     if (err) {
         subscription_refuse(session, request->id, err, code, &reason);
@@ -640,6 +645,7 @@ void subscription_submit(struct session *session, const struct request *request)
         return;
     }
     atomic_fetch_add_explicit(&service->counters->subscriptions, 1, memory_order_relaxed);
+    subscription_limit_add(session);
     session->open_requests--; // it answers for itself
     subscription_read_frontier(subscription);
     if (subscription_would_only_wait(subscription)) {

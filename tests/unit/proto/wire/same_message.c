@@ -333,6 +333,7 @@ static void assert_same_take(const struct request_take *a, const struct request_
     ck_assert_uint_eq(a->wait_ms, b->wait_ms);
     ck_assert(a->is_named == b->is_named);
     ck_assert_uint_eq(a->per_key_max, b->per_key_max);
+    ck_assert_uint_eq(a->bytes_max, b->bytes_max);
     assert_same_bytes(a->client, b->client);
     assert_same_bytes(a->rights, b->rights);
 }

@@ -382,6 +382,7 @@ static void sample_take(struct sample *sample, struct request_take *take)
     take->rights = bytes_up_to(sample, 300);
     take->is_named = toss(sample);
     take->per_key_max = toss(sample) ? take->events_max : 0;
+    take->bytes_max = toss(sample) ? take->wait_ms : 0;
 }
 
 static void sample_pending(struct sample *sample, struct request_pending *pending)

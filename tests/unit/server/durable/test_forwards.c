@@ -383,11 +383,13 @@ START_TEST(consumer_is_forwarded_with_all_it_says)
     uint8_t bytes[ACK_BYTES];
     hand_coordinates();
     session_set_client(hand.client, "billing 10.0.0.1:5000");
-    client_attaches();
+    struct request request = attach_request("s", true);
+    request.attach.credit_bytes = 500; // less than a window, so all of it is passed on at once
+    client_says(&request);
     const struct heard *attach = hand_heard_last();
     ck_assert_str_eq(attach->client, "billing 10.0.0.1:5000");
     ck_assert(attach->create);
-    ck_assert_uint_eq(attach->credit_bytes, SUBSCRIPTION_CREDIT_BYTES_DEFAULT);
+    ck_assert_uint_eq(attach->credit_bytes, 500);
     ck_assert_uint_eq(hand.said_count, 0);
     struct request ack = ack_request(1, 3, bytes);
     client_says(&ack); // not before it is attached

@@ -2,6 +2,7 @@
 
 #include "proto/base/limits.h"
 #include "server/session/call.h"
+#include "server/session/node.h"
 #include "server/session/session.h"
 #include "server/turn.h"
 #include "tests/unit/check_main.h"
@@ -283,6 +284,56 @@ START_TEST(subscriptions_of_a_session_are_bounded)
 }
 END_TEST
 
+// Returns the kind of the answer, or the code of an error, which must name the remedy.
+static uint32_t open_one(struct session *session, struct request request)
+{
+    struct session_item item;
+    ck_assert_int_eq(session_submit(session, &request, fixture.now), 0);
+    node_settle(&fixture);
+    ck_assert(session_take(session, &item));
+    bool is_error = item.head.kind == REPLY_ERROR;
+    uint32_t result = is_error ? item.head.error.code : item.head.kind;
+    ck_assert(!is_error || strstr((const char *)item.head.error.text.data, "raise max_memory_mb"));
+    while (session_take(session, &item)) {
+        ck_assert_ptr_null(item.block);
+    }
+    return result;
+}
+
+START_TEST(subscriptions_of_a_node_are_bounded_by_its_memory)
+{
+    enum { SESSIONS = 16 }; // are full with the smallest max_memory_mb
+    struct session *sessions[SESSIONS];
+    struct session *inside;
+    struct request request = subscribe_request(0, "/quiet");
+    request.subscribe.start = START_END;
+    begin();
+    fixture.node->step_budget.bytes_max = MEMORY_BYTES_MIN / 8;
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        ck_assert_int_eq(session_open(fixture.service, &fixture, &sessions[i]), 0);
+        for (request.id = 1; request.id <= SESSION_SUBSCRIPTIONS_MAX; request.id++) {
+            ck_assert_uint_eq(open_one(sessions[i], request), REPLY_SUBSCRIBED);
+        }
+    }
+    const struct request attach = {REQUEST_ATTACH, .id = 1, .attach.name = bytes_of_text("jobs")};
+    ck_assert_uint_eq(open_one(client.session, request), WIRE_BUSY);
+    ck_assert_uint_eq(open_one(client.session, attach), WIRE_BUSY);
+    ck_assert_int_eq(session_open(fixture.service, &fixture, &inside), 0);
+    session_set_inside(inside);
+    ck_assert_uint_eq(open_one(inside, request), REPLY_SUBSCRIBED);
+    session_close(inside);
+    fixture.node->step_budget.bytes_max += MIB;
+    ck_assert_uint_eq(open_one(client.session, request), REPLY_SUBSCRIBED);
+    fixture.node->step_budget.bytes_max -= MIB;
+    for (unsigned i = 0; i < SESSIONS; i++) {
+        session_close(sessions[i]);
+    }
+    request.id++;
+    ck_assert_uint_eq(open_one(client.session, request), REPLY_SUBSCRIBED);
+    end();
+}
+END_TEST
+
 START_TEST(replies_do_not_starve_deliveries)
 {
     begin();
@@ -529,6 +580,7 @@ int main(void)
     suite_add(suite, queries_of_a_client_that_does_not_read_are_bounded);
     suite_add(suite, waiting_requests_are_bounded);
     suite_add(suite, subscriptions_of_a_session_are_bounded);
+    suite_add(suite, subscriptions_of_a_node_are_bounded_by_its_memory);
     suite_add(suite, replies_do_not_starve_deliveries);
     suite_add(suite, closing_drops_what_waits_and_lets_finish_what_is_under_way);
     suite_add(suite, shutdown_finishes_what_was_accepted_and_ends_subscriptions);

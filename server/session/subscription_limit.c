@@ -1,0 +1,53 @@
+// The limit is one subscription for each 4 KiB of max_memory_mb, of which the readers' budget is an
+// eighth. Kept subscriptions count too, because they keep their memory.
+
+#include "server/session/subscription_limit.h"
+
+#include <assert.h>
+
+#include "server/session/node.h"
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+
+enum {
+    MEMORY_BYTES_EACH = 4096,
+    READER_SHARES = 8,
+};
+
+static size_t subscriptions_max(const struct node *node)
+{
+    size_t memory = node->step_budget.bytes_max * READER_SHARES;
+    return (memory > MEMORY_BYTES_MIN ? memory : MEMORY_BYTES_MIN) / MEMORY_BYTES_EACH;
+}
+
+bool subscription_limit_refuses(struct session *session, uint64_t id)
+{
+    const struct node *node = session->service->node;
+    size_t count = atomic_load_explicit(&node->client_subscriptions, memory_order_relaxed);
+    if (session->is_inside || count < subscriptions_max(node)) {
+        return false;
+    }
+    session_answer_error(session, id, WIRE_BUSY,
+                         "this node has %zu open reads and workers, the most that its memory "
+                         "allows: try again later, use another node, or raise max_memory_mb",
+                         subscriptions_max(node));
+    return true;
+}
+
+void subscription_limit_add(const struct session *session)
+{
+    struct service *service = session->service;
+    if (!session->is_inside) {
+        atomic_fetch_add_explicit(&service->node->client_subscriptions, 1, memory_order_relaxed);
+    }
+}
+
+void subscription_limit_remove(const struct session *session)
+{
+    struct service *service = session->service;
+    if (!session->is_inside) {
+        size_t before = atomic_fetch_sub_explicit(&service->node->client_subscriptions, 1,
+                                                  memory_order_relaxed);
+        assert(before > 0);
+    }
+}
