@@ -42,6 +42,7 @@ class Query:
     user: str = ""
     start: bytes = b""  # the id of the first event; empty: only new events
     is_stable: bool = False
+    is_latest: bool = False
     durable: str = ""  # the name of a durable subscription
 
 
@@ -115,6 +116,8 @@ class Native(Protocol):
             2: [3, query.start] if query.start else [1],
             7: int(query.is_stable),
         }
+        if query.is_latest:
+            options |= {2: [0], 23: True}
         if query.user:
             options[11] = [["user", query.user.encode()]]
         if query.durable:
