@@ -157,6 +157,9 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_SUBSCRIPTION:
         subscription_read_completed(read);
         break;
+    case READ_OF_FEED:
+        feed_end_load(&service->feed);
+        break;
     case READ_OF_STABLE_BOUND:
         stable_bound_read_completed(service);
         break;
@@ -358,6 +361,11 @@ bool service_has_new_requests(const struct service *service)
     return service->has_new_requests;
 }
 
+void service_note_unsent(struct service *service)
+{
+    service->has_unsent = true;
+}
+
 static void hand_over_read(struct service *service)
 {
     if (service->held_read) {
@@ -490,6 +498,9 @@ void service_free(struct service *service)
     store_port_close(service->port);
     timer_clear(&service->timers, &service->congestion);
     timers_deinit(&service->timers);
+    if (service->holds_sweep) {
+        store_release_sweep(service->node->store);
+    }
     feed_deinit(&service->feed);
     stable_bound_deinit(&service->bound);
     selection_scratch_deinit(&service->selection);

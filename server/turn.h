@@ -30,6 +30,10 @@ void claim_run(const struct claim *claim);
 // Whether requests were submitted since the last turn. A front end may submit while it sends.
 bool service_has_new_requests(const struct service *service);
 
+// Says that some connections could send more, but must wait for a later turn. A full socket does
+// not count.
+void service_note_unsent(struct service *service);
+
 // Applies the node's current tokens and rights to all sessions. Every turn does this too, but a new
 // session may receive requests before the next turn.
 void service_adopt_access(struct service *service);

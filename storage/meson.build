@@ -111,6 +111,7 @@ storage_sources = files(
   'read/read_namespaces.c',
   'read/read_park.c',
   'read/read_rows.c',
+  'read/read_shown.c',
   'read/read_stable.c',
   'read/read_start.c',
   'read/read_strand.c',

@@ -37,6 +37,7 @@ enum read_kind {
     READ_ROWS,
     READ_LATEST,
     READ_LOST_REMOVALS,
+    READ_SHOWN,
 };
 
 enum { STORE_NOT_FOUND = 3 };
@@ -73,6 +74,19 @@ struct read_arrival {
     uint64_t ordinal;     // of the next chunk; steps advance it
     uint64_t ordinal_end; // of the last chunk
     bool slices_only;     // the submitter takes no encoded chunks
+};
+
+// Whole chunks in the order of delivery (struct causal_view), also those of the system, in one
+// step. The block ends before a chunk that has holes or cannot be found. If that is the first
+// chunk, the result is STORE_NOT_FOUND. Removed events are not left out, so no client may get them
+// unchecked.
+struct read_shown {
+    uint64_t ordinal;     // of the first chunk
+    uint64_t ordinal_end; // of the last chunk that is wanted
+
+    // Results.
+    struct buffer removed; // a uint64_t for each chunk: the positions that the view hides
+    bool has_removed;
 };
 
 // A canonical read of only the events with the highest id of their namespace inside `upper`. It
@@ -114,6 +128,7 @@ struct read_start {
     enum read_start_kind kind;
     struct event_id id;
     uint64_t time_ms;
+    bool stays_in_lower; // START_STABLE: first lowers `id` to before all events above `lower`
 };
 
 // --- The index ---------------------------------------------------------------------------------
@@ -272,6 +287,7 @@ struct read {
     union {
         struct read_canonical canonical;
         struct read_arrival arrival;
+        struct read_shown shown;
         struct read_latest latest;
         struct read_event event;
         struct read_neighbor neighbor;
@@ -291,6 +307,9 @@ struct read {
 
 // Zeroes the read and its part, and sets the kind and a default `bytes_max`.
 void read_init(struct read *read, enum read_kind kind);
+
+// Whether a step with this filter may look at many events or names that it does not return.
+bool read_may_search(const struct filter *filter);
 
 // Gives back the iterators between the steps of a read that waits, for example for credit. The
 // next step reopens them where they were.

@@ -481,6 +481,11 @@ int store_set_held_by_all(struct store *store, const struct version_vector *held
 void store_hold_stubs(struct store *store);
 void store_release_stubs(struct store *store);
 
+// While there are more holds than releases, the sweep puts new removals off for some seconds, so
+// READ_SHOWN and store_port_may_be_gone can still tell exactly which events they take.
+void store_hold_sweep(struct store *store);
+void store_release_sweep(struct store *store);
+
 // --- Sealed tails ------------------------------------------------------------------------------
 // A log may have events of a retired actor after its seal. It keeps them until they are stored
 // again and the next start cuts them off. They are not part of the cluster's log, so clients must

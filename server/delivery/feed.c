@@ -2,8 +2,13 @@
 // skipped yet. So each reader is at its first match, or at a gap, before the feed can lose either,
 // and a reader that then has to read from the store does not begin far back.
 //
-// A block that the store does not have in memory, such as one with holes, makes a gap. The feed
-// then continues after the newest chunk, because all readers will read up to there anyway.
+// A reader that loses a match must read by itself, which costs far more than its share of the feed.
+// So a full feed waits for the loop to send, and it loads the chunks that leave the store's cache
+// meanwhile. That is one scan for all readers, whatever their filters are.
+//
+// A chunk with holes makes a gap, because the feed cannot tell whom the missing events concern. So
+// does a backlog that is too long to load. The feed then continues after the newest chunk, because
+// all readers will read up to there anyway.
 
 #include "server/delivery/feed.h"
 
@@ -18,7 +23,20 @@ enum {
     // A mark costs about as much as storing a hundred events. So with many readers each one reports
     // its progress less often.
     EVENTS_PER_MARK_MIN = 1024,
+    READERS_PER_TURN = 24, // a busy loop serves at least so many
+    YIELD_ROUNDS_MAX = 4,
+    YIELD_TURNS_MIN = 16,
+    // A feed that cannot keep up must not delay its readers without bound. Few readers are also
+    // quicker by themselves, if the index helps them.
+    LOADED_CHUNKS_PER_READER = 1024,
+    LOADED_CHUNKS_MAX = 65536,
 };
+
+// Without memory the vector stays lower, which only delays stable order.
+static void leave_out_all(struct feed *feed)
+{
+    (void)!version_vector_merge(&feed->left_out, store_port_shown(feed->port));
+}
 
 void feed_init(struct feed *feed, struct store_port *port, struct step_budget *budget,
                size_t bytes_max, uint64_t seed)
@@ -39,12 +57,16 @@ void feed_init(struct feed *feed, struct store_port *port, struct step_budget *b
     list_init(&feed->matched);
     list_init(&feed->at_gap);
     list_init(&feed->reminded);
+    leave_out_all(feed);
 }
 
 void feed_deinit(struct feed *feed)
 {
     assert(feed->readers_count == 0 && feed->chunks.bytes == 0);
+    assert(feed->load.state != LOAD_PENDING);
     filter_table_deinit(&feed->table);
+    read_deinit(&feed->load.read);
+    version_vector_deinit(&feed->left_out);
     block_unref(feed->current.source.block);
     buffer_deinit(&feed->current.scratch);
     buffer_deinit(&feed->chunks.body);
@@ -63,8 +85,18 @@ static void close_block(struct feed *feed)
     feed->current.source.block = NULL;
 }
 
-static void leave_gap(struct feed *feed, uint64_t ordinal_next)
+// A load that is in the store must come back first.
+static void drop_load(struct feed *feed)
 {
+    if (feed->load.state == LOAD_DONE) {
+        read_deinit(&feed->load.read);
+    }
+    feed->load.state = feed->load.state == LOAD_PENDING ? LOAD_PENDING : LOAD_NONE;
+}
+
+static void leave_gap(struct feed *feed)
+{
+    uint64_t ordinal_next = store_port_causal(feed->port)->ordinal + 1;
     assert(ordinal_next >= feed->head.ordinal);
     struct version_vector reused = feed->before_gap.passed;
     version_vector_clear(&reused);
@@ -72,7 +104,9 @@ static void leave_gap(struct feed *feed, uint64_t ordinal_next)
     feed->head = (struct arrival_point){ordinal_next, ordinal_next, reused};
     feed->is_inside_slot = false;
     feed->restart_ordinal = 0;
+    leave_out_all(feed);
     close_block(feed);
+    drop_load(feed);
     list_append_all(&feed->at_gap, &feed->idle);
     list_append_all(&feed->at_gap, &feed->watching);
     list_append_all(&feed->at_gap, &feed->reminded);
@@ -83,18 +117,84 @@ void feed_restart(struct feed *feed)
     feed->restart_ordinal = store_port_causal(feed->port)->ordinal + 1;
 }
 
+int feed_copy_passed(const struct feed *feed, struct version_vector *passed_out)
+{
+    int err = version_vector_copy(passed_out, &feed->left_out);
+    return err ? err : version_vector_merge(passed_out, &feed->head.passed);
+}
+
+// --- Blocks ------------------------------------------------------------------------------------
+
+// Readers of everything lose nothing by reading the store themselves.
+static bool is_worth_loading(const struct feed *feed)
+{
+    uint64_t behind = store_port_causal(feed->port)->ordinal + 1 - feed->head.ordinal;
+    return !filter_table_is_empty(&feed->table) && behind <= LOADED_CHUNKS_MAX &&
+           behind <= (uint64_t)feed->readers_count * LOADED_CHUNKS_PER_READER;
+}
+
+struct read *feed_begin_load(struct feed *feed)
+{
+    struct feed_load *load = &feed->load;
+    if (load->state != LOAD_WANTED) {
+        return NULL;
+    }
+    assert(!feed->current.source.block);
+    read_deinit(&load->read);
+    read_init(&load->read, READ_SHOWN);
+    load->read.shown.ordinal = feed->head.ordinal;
+    load->read.shown.ordinal_end = store_port_causal(feed->port)->ordinal;
+    load->state = LOAD_PENDING;
+    return &load->read;
+}
+
+void feed_end_load(struct feed *feed)
+{
+    assert(feed->load.state == LOAD_PENDING);
+    feed->load.state = LOAD_DONE;
+}
+
+static void open_loaded(struct feed *feed)
+{
+    struct read *read = &feed->load.read;
+    struct feed_chunk *current = &feed->current;
+    current->source = (struct shown_chunks){
+        .block = read->block, .end = read->block->length, .is_stale = read->shown.has_removed};
+    current->gone_serial = read->view.hides_by;
+    current->removed = (const void *)read->shown.removed.data;
+    read->block = NULL;
+    feed->load.state = LOAD_NONE;
+}
+
+enum opening { BLOCK_OPEN, BLOCK_LOADING, BLOCK_MISSING };
+
+// A stale block does not tell which of its events are removed, so it comes last.
+static enum opening open_block(struct feed *feed)
+{
+    struct feed_chunk *current = &feed->current;
+    struct feed_load *load = &feed->load;
+    bool has_tried = load->state == LOAD_DONE && load->read.shown.ordinal == feed->head.ordinal;
+    if (has_tried && load->read.block) {
+        open_loaded(feed);
+        return BLOCK_OPEN;
+    }
+    drop_load(feed);
+    current->gone_serial = store_port_gone_serial(feed->port);
+    current->removed = NULL;
+    bool is_found = store_find_shown(feed->port, feed->head.ordinal, &current->source);
+    if ((is_found && !current->source.is_stale) || has_tried || !is_worth_loading(feed)) {
+        return is_found ? BLOCK_OPEN : BLOCK_MISSING;
+    }
+    close_block(feed);
+    load->state = load->state == LOAD_PENDING ? LOAD_PENDING : LOAD_WANTED;
+    return BLOCK_LOADING;
+}
+
 // --- One chunk ---------------------------------------------------------------------------------
 
 static size_t encoded_length(const struct chunk_header *header)
 {
     return CHUNK_HEADER_LENGTH + (size_t)header->encoded_length;
-}
-
-// Returns false if the store does not have the chunk at the head in memory.
-static bool open_block(struct feed *feed)
-{
-    feed->current.gone_serial = store_port_gone_serial(feed->port);
-    return store_find_shown(feed->port, feed->head.ordinal, &feed->current.source);
 }
 
 // Decodes the chunk at the head, and looks its events up. ERR_MEMORY, ERR_CORRUPT.
@@ -131,7 +231,9 @@ static struct live_chunk *keep_chunk(struct feed *feed, bool needs_source)
     if (!chunk) {
         return NULL;
     }
-    chunk->arrival = current->source.arrival;
+    uint64_t unknown = current->source.is_stale ? UINT64_MAX : 0;
+    chunk->removed = current->removed ? *current->removed : unknown;
+    chunk->arrival = current->removed || current->source.is_stale ? 0 : current->source.arrival;
     chunk->is_stale = current->source.is_stale;
     chunk->gone_serial = current->gone_serial;
     if (needs_source) {
@@ -194,6 +296,7 @@ static int end_chunk(struct feed *feed)
         feed->is_inside_slot = header->open > 0;
     }
     current->source.arrival++;
+    current->removed = current->removed ? current->removed + 1 : NULL;
     current->source.offset += encoded_length(header);
     if (current->source.offset == current->source.end) {
         close_block(feed);
@@ -203,10 +306,16 @@ static int end_chunk(struct feed *feed)
 
 // --- Advancing ---------------------------------------------------------------------------------
 
-// Gives up a quarter at once, because that visits every queue with matches.
-static void give_up_oldest(struct feed *feed, int64_t *work)
+// A full feed frees a quarter at once, because that visits every queue with matches.
+static size_t excess_bytes(const struct feed *feed)
 {
-    size_t excess = feed->chunks.bytes - feed->bytes_max / 4 * 3;
+    size_t kept = feed->bytes_max / 4 * 3;
+    return feed->chunks.bytes > kept ? feed->chunks.bytes - kept : 0;
+}
+
+static void give_up_oldest(struct feed *feed)
+{
+    size_t excess = excess_bytes(feed);
     uint64_t ordinal = 0;
     LIST_FOR_EACH(&feed->chunks.list, link)
     {
@@ -221,8 +330,36 @@ static void give_up_oldest(struct feed *feed, int64_t *work)
     LIST_FOR_EACH(&feed->backlog, link)
     {
         match_queue_drop_before(container_of(link, struct match_queue, backlog_link), ordinal);
-        *work -= 1;
     }
+}
+
+// Readers of everything do not count, because they can go on from the store's cache.
+static void become_full(struct feed *feed)
+{
+    uint32_t readers = 0;
+    LIST_FOR_EACH(&feed->backlog, link)
+    {
+        const struct match_queue *queue = container_of(link, struct match_queue, backlog_link);
+        readers += queue == feed->everything ? 0 : queue->readers_count;
+    }
+    if (readers == 0) {
+        give_up_oldest(feed);
+        return;
+    }
+    feed->is_full = true;
+    feed->yields_left = YIELD_TURNS_MIN + readers / READERS_PER_TURN * YIELD_ROUNDS_MAX;
+}
+
+void feed_make_room(struct feed *feed, bool has_unsent)
+{
+    if (feed->is_full && excess_bytes(feed) > 0) {
+        if (has_unsent && feed->yields_left > 0) {
+            feed->yields_left--;
+            return;
+        }
+        give_up_oldest(feed);
+    }
+    feed->is_full = false;
 }
 
 static void remind_idle_readers(struct feed *feed)
@@ -240,24 +377,31 @@ static void remind_idle_readers(struct feed *feed)
     }
 }
 
-// Returns false if the feed has caught up.
+// Returns false if the feed has caught up, or must wait.
 static bool match_chunk(struct feed *feed, int64_t *work)
 {
     uint64_t ordinal_end = store_port_causal(feed->port)->ordinal + 1;
     if (!feed_is_confirming(feed)) {
-        if (feed->restart_ordinal > 0) {
-            leave_gap(feed, feed->restart_ordinal);
+        if (feed->restart_ordinal > 0 ||
+            (feed->readers_count == 0 && feed->head.ordinal < ordinal_end)) {
+            leave_gap(feed);
             return true;
         }
         if (feed->head.ordinal == ordinal_end) {
             return false;
         }
-        if (feed->chunks.bytes > feed->bytes_max) {
-            give_up_oldest(feed, work);
+        if (!feed->is_full && feed->chunks.bytes > feed->bytes_max) {
+            become_full(feed);
         }
-        if (feed->readers_count == 0 || (!feed->current.source.block && !open_block(feed)) ||
-            begin_chunk(feed, work) != 0) {
-            leave_gap(feed, ordinal_end);
+        if (feed->is_full) {
+            return false;
+        }
+        enum opening opening = feed->current.source.block ? BLOCK_OPEN : open_block(feed);
+        if (opening == BLOCK_LOADING) {
+            return false;
+        }
+        if (opening == BLOCK_MISSING || begin_chunk(feed, work) != 0) {
+            leave_gap(feed);
             return true;
         }
     }
@@ -266,7 +410,7 @@ static bool match_chunk(struct feed *feed, int64_t *work)
     }
     add_matches(feed, work);
     if (end_chunk(feed) != 0) {
-        leave_gap(feed, ordinal_end);
+        leave_gap(feed);
     } else if (feed->head.ordinal == ordinal_end) {
         feed_remind(feed, FEED_WAIT_CHUNKS);
     }

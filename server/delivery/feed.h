@@ -29,10 +29,24 @@ struct feed_reader {
 struct feed_chunk {
     struct shown_chunks source; // from this chunk on; its block is NULL between runs of chunks
     uint64_t gone_serial;
+    const uint64_t *removed; // of this chunk and the next ones, if they were loaded; or NULL
     struct chunk_header header;
     struct buffer scratch;
     struct bytes body; // empty unless it is decoded
     struct event events[CHUNK_EVENTS_MAX];
+};
+
+enum load_state {
+    LOAD_NONE,
+    LOAD_WANTED,
+    LOAD_PENDING, // in the store
+    LOAD_DONE,
+};
+
+// The feed's own read of chunks that have left the store's cache.
+struct feed_load {
+    enum load_state state;
+    struct read read;
 };
 
 struct feed {
@@ -49,10 +63,14 @@ struct feed {
 
     struct arrival_point head;
     struct arrival_point before_gap; // the head when chunks were last left out
+    struct version_vector left_out;  // includes all chunks before the last gap's end, and no others
     uint64_t restart_ordinal;        // see feed_restart; 0: none is due
     bool is_inside_slot;             // the last chunk of a series did not complete its slot
     uint64_t events_count;
     struct feed_chunk current;
+    struct feed_load load;
+    bool is_full;         // matching pauses until feed_make_room has ended that
+    uint32_t yields_left; // turns, while it is full
 
     uint32_t readers_count;
     struct list_node idle;     // readers, the longest waiting first
@@ -68,10 +86,10 @@ struct feed {
     struct buffer merged;
 };
 
-// `bytes_max` bounds the matches that wait. Beyond it the oldest are given up.
+// `bytes_max` bounds the matches that wait.
 void feed_init(struct feed *feed, struct store_port *port, struct step_budget *budget,
                size_t bytes_max, uint64_t seed);
-void feed_deinit(struct feed *feed); // no reader may follow it
+void feed_deinit(struct feed *feed); // no reader may follow it, and no load be in the store
 
 // Whether the chunk at the head is partly matched.
 static inline bool feed_is_confirming(const struct feed *feed)
@@ -79,10 +97,31 @@ static inline bool feed_is_confirming(const struct feed *feed)
     return feed->current.body.length > 0;
 }
 
+// Whether a removal may have taken an event of the match. It must then be read from the store.
+static inline bool feed_is_stale(const struct feed *feed, const struct match_queue *queue,
+                                 uint64_t number)
+{
+    const struct match *match = match_queue_at(queue, number);
+    const struct filter *filter = queue == feed->everything ? NULL : queue->filter;
+    return live_chunk_is_stale(match->chunk, feed->port, filter, match->positions);
+}
+
 // Returns the next reader that is woken by a match or a gap, and matches new chunks to find one.
 // The caller must let it skip before the next call. Lowers the budget `work`, as in filter_table.h.
-// Returns NULL if the feed has reached the port's ordinal, or if the budget has run out.
+// Returns NULL if the feed has reached the port's ordinal, is full or needs a load, or if the
+// budget has run out.
 struct feed_reader *feed_advance(struct feed *feed, int64_t *work);
+
+// Call it once a turn. A full feed yields while the loop has work that may take matches, but only
+// for a few rounds of its readers. Otherwise it gives up its oldest matches, and goes on.
+void feed_make_room(struct feed *feed, bool has_unsent);
+
+// Returns a read that the caller must submit to the store, or NULL.
+struct read *feed_begin_load(struct feed *feed);
+void feed_end_load(struct feed *feed); // the read has come back
+
+// Sets the vector to the events of the chunks before the head. ERR_MEMORY.
+int feed_copy_passed(const struct feed *feed, struct version_vector *passed_out) MUST_CHECK;
 
 // Returns the next reader that is woken for another reason, or NULL.
 struct feed_reader *feed_take_reminded(struct feed *feed);

@@ -141,7 +141,7 @@ enum feed_outlook feed_skip(struct feed *feed, struct feed_reader *reader,
     if (!next) {
         return FEED_NOTHING;
     }
-    return live_chunk_is_stale(next, feed->port) ? FEED_LOST : FEED_MATCH;
+    return feed_is_stale(feed, queue, reader->match) ? FEED_LOST : FEED_MATCH;
 }
 
 bool feed_is_complete(const struct feed *feed, const struct feed_reader *reader)

@@ -73,9 +73,8 @@ static int join_matches(struct feed *feed, const struct feed_reader *reader,
     for (; end < queue->end && feed->scratch.slices.length < bytes_max; end++) {
         const struct match *match = match_queue_at(queue, end);
         bool is_after_gap = match->chunk->before.first > ordinal;
-        if (end > first &&
-            (is_after_gap || is_large(match) || live_chunk_is_stale(match->chunk, feed->port) ||
-             (reader->seeks_produce_end && ends_produce(queue, end - 1)))) {
+        if (end > first && (is_after_gap || is_large(match) || feed_is_stale(feed, queue, end) ||
+                            (reader->seeks_produce_end && ends_produce(queue, end - 1)))) {
             break;
         }
         int err = live_chunk_append(match->chunk, match->positions, &feed->scratch.slices);
@@ -220,7 +219,8 @@ int feed_take_chunks(struct feed *feed, const struct feed_reader *reader,
     assert(queue == feed->everything);
     struct live_chunk *next =
         reader->match < queue->end ? match_queue_at(queue, reader->match)->chunk : NULL;
-    if (!next || next->before.ordinal != reader->ordinal || live_chunk_is_stale(next, feed->port)) {
+    if (!next || next->before.ordinal != reader->ordinal ||
+        feed_is_stale(feed, queue, reader->match)) {
         struct shown_chunks cached;
         return find_cached(feed, reader->ordinal, &cached)
                    ? take_published(feed, cached, reader, item_out)
@@ -260,7 +260,7 @@ static bool list_events(struct feed *feed, const struct feed_reader *reader,
             match->positions &
             chunk_positions_up_to(header, version_vector_get(upper, header->actor)) &
             ~chunk_positions_up_to(header, version_vector_get(lower, header->actor));
-        if (positions != 0 && live_chunk_is_stale(match->chunk, feed->port)) {
+        if (positions != 0 && feed_is_stale(feed, reader->queue, number)) {
             return false;
         }
         for (; positions != 0; positions &= positions - 1) {

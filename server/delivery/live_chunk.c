@@ -125,15 +125,34 @@ int live_chunk_append(struct live_chunk *chunk, uint64_t positions, struct buffe
     return err;
 }
 
-// A removal drops the blocks that it may touch from the store's cache.
-bool live_chunk_is_stale(struct live_chunk *chunk, struct store_port *port)
+// A removal drops the blocks that it may touch from the store's cache, so a cached block is intact.
+static bool knows_all_removals(struct live_chunk *chunk, struct store_port *port)
 {
     uint64_t serial = store_port_gone_serial(port);
-    if (!chunk->is_stale && chunk->gone_serial != serial) {
+    if (chunk->gone_serial < serial && chunk->arrival > 0) {
         struct block *cached = store_recent(port, chunk->arrival);
-        chunk->is_stale = !cached;
-        chunk->gone_serial = serial;
+        chunk->arrival = cached ? chunk->arrival : 0;
+        chunk->gone_serial = cached ? serial : chunk->gone_serial;
         block_unref(cached);
     }
-    return chunk->is_stale;
+    return chunk->gone_serial >= serial;
+}
+
+bool live_chunk_is_stale(struct live_chunk *chunk, struct store_port *port,
+                         const struct filter *filter, uint64_t positions)
+{
+    if (filter ? (chunk->removed & positions) != 0 : chunk->is_stale) {
+        return true;
+    }
+    if (knows_all_removals(chunk, port)) {
+        return false;
+    }
+    struct version_entry before = {.actor = chunk->header.actor,
+                                   .counter = chunk->header.first - 1};
+    struct version_entry last = {.actor = chunk->header.actor,
+                                 .counter = chunk_last(&chunk->header)};
+    const struct version_vector lower = {.entries = &before, .count = before.counter > 0};
+    const struct version_vector upper = {.entries = &last, .count = 1};
+    uint64_t serial = chunk->gone_serial;
+    return !filter || store_port_may_be_gone(port, filter, &lower, &upper, &serial);
 }

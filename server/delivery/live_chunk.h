@@ -6,6 +6,7 @@
 #include "proto/model/chunk.h"
 #include "proto/model/version_vector.h"
 
+struct filter;
 struct store_port;
 
 // A place in the order of delivery. A reader that has no match between `first` and `ordinal` can
@@ -30,10 +31,11 @@ struct live_chunk {
     uint32_t references;
     size_t bytes;
     struct arrival_point before; // its vector points into this allocation
-    uint64_t arrival;            // its ordinal in the store's cache
+    uint64_t arrival;            // its ordinal in the store's cache; 0 once it is not there
     struct chunk_header header;
-    uint64_t gone_serial; // it has no event that a removal up to this serial takes
-    bool is_stale;        // it may have removed events, so it only shows whom it concerns
+    uint64_t gone_serial; // the removals up to this serial take no other events than `removed`
+    uint64_t removed;     // positions
+    bool is_stale;        // its block may have removed events
     struct block *source; // the published block; NULL unless it is needed
     size_t source_offset;
     size_t source_end;   // of the chunks there that are delivered right after it
@@ -60,5 +62,7 @@ int live_chunk_decode(struct live_chunk *chunk) MUST_CHECK;
 int live_chunk_append(struct live_chunk *chunk, uint64_t positions,
                       struct buffer *slices) MUST_CHECK;
 
-// Whether a removal may have taken some of its events. They must then be read from the store.
-bool live_chunk_is_stale(struct live_chunk *chunk, struct store_port *port);
+// Whether a removal may have taken one of the filter's matches, which are at these positions. They
+// must then be read from the store. With `filter` NULL, it answers for all of the chunk's block.
+bool live_chunk_is_stale(struct live_chunk *chunk, struct store_port *port,
+                         const struct filter *filter, uint64_t positions);

@@ -54,6 +54,7 @@ void groups_turn(struct groups *groups, bool has_all_news, struct event_id branc
         run_turn(container_of(link, struct hosting, ready_link));
     }
     if (!list_is_empty(&groups->ready)) {
+        groups->service->has_unsent = true;
         service_wake(groups->service);
     }
 }

@@ -257,6 +257,9 @@ static void end_turn(struct loop *loop)
         }
         take_ready(loop);
         is_all_sent = flush_some(loop);
+        if (!is_all_sent || !list_is_empty(&loop->later)) {
+            service_note_unsent(loop->service);
+        }
         free_dead(loop);
         loop->turn_wanted |= service_has_new_requests(loop->service);
         if (!loop->turn_wanted) {

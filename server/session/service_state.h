@@ -77,6 +77,8 @@ struct service {
 
     struct list_node replica_waits; // produces that wait for other nodes
     struct feed feed;
+    bool holds_sweep; // for the feed
+    bool has_unsent;  // since the feed's last turn, connections or groups were left for a later one
     struct read_places places;
 
     // scratch
@@ -101,6 +103,7 @@ static inline void service_wake(struct service *service)
 enum read_owner {
     READ_OF_QUERY,
     READ_OF_SUBSCRIPTION,
+    READ_OF_FEED,
     READ_OF_STABLE_BOUND,
     READ_OF_REDELIVERY,
     READ_OF_PARKING,

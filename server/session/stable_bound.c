@@ -36,7 +36,7 @@ static void publish_bound(struct service *service, int result, const char *text)
 static void ask_store(struct service *service)
 {
     struct stable_bound *bound = &service->bound;
-    if (bound->readers_count == 0 || bound->asked.version != bound->found.version ||
+    if (bound->readers_count == 0 || stable_bound_is_coming(bound) ||
         bound->found.version == bound->version) {
         return;
     }
@@ -44,7 +44,7 @@ static void ask_store(struct service *service)
         .version = bound->version,
         .counter = frontier_counter(service),
         .seals = service->seals,
-        .ordinal = store_port_causal(service->port)->ordinal,
+        .feed_ordinal = service->feed.head.ordinal,
         .tails_version = store_port_tails_version(service->port),
     };
     struct read *read = &bound->read;
@@ -52,7 +52,10 @@ static void ask_store(struct service *service)
     read_init(read, READ_START);
     read->start.kind = START_STABLE;
     read->start.id = (struct event_id){.counter = bound->asked.counter, .actor = ACTORS_MAX};
-    if (version_vector_copy(&read->upper, store_port_served(service->port))) {
+    read->start.stays_in_lower =
+        service->feed.head.ordinal <= store_port_causal(service->port)->ordinal;
+    if (version_vector_copy(&read->upper, store_port_served(service->port)) ||
+        (read->start.stays_in_lower && feed_copy_passed(&service->feed, &read->lower))) {
         publish_bound(service, ERR_MEMORY, "out of memory");
     } else {
         service_read(service, read, READ_OF_STABLE_BOUND);
@@ -83,6 +86,15 @@ void frontier_adopt(struct service *service, bool has_chunks, bool has_new_tails
     service->is_frontier_new = false;
     service->bound.version++;
     feed_remind(&service->feed, FEED_WAIT_CHUNKS);
+}
+
+void stable_bound_follow_feed(struct service *service)
+{
+    struct stable_bound *bound = &service->bound;
+    if (bound->is_lowered && bound->found.version == bound->version &&
+        bound->found.feed_ordinal != service->feed.head.ordinal) {
+        bound->version++;
+    }
     ask_store(service);
 }
 
@@ -92,6 +104,7 @@ void stable_bound_read_completed(struct service *service)
     version_vector_deinit(&bound->upper);
     bound->upper = bound->read.vector;
     bound->read.vector = (struct version_vector){0};
+    bound->is_lowered = bound->read.start.id.counter < bound->asked.counter;
+    bound->asked.counter = bound->read.start.id.counter;
     publish_bound(service, bound->read.result, bound->read.reason.text);
-    ask_store(service);
 }

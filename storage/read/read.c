@@ -45,6 +45,9 @@ static void deinit_part(struct read *read)
     case READ_LOST_REMOVALS:
         buffer_deinit(&read->lost_removals.data);
         break;
+    case READ_SHOWN:
+        buffer_deinit(&read->shown.removed);
+        break;
     case READ_CANONICAL:
     case READ_ARRIVAL:
     case READ_LATEST:

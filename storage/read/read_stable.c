@@ -68,11 +68,39 @@ static int vector_cut(struct store *store, struct read *read, struct event_id *c
     return result;
 }
 
+// Lowers the read's id to before the first event of `upper` that is not in `lower`.
+static int stay_in_lower(struct store *store, struct read *read)
+{
+    struct disk_iterator *strands;
+    int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
+    if (result != 0) {
+        return result;
+    }
+    for (uint32_t i = 0; i < read->upper.count && result >= 0; i++) {
+        const struct version_entry upper = read->upper.entries[i];
+        uint64_t lower = version_vector_get(&read->lower, upper.actor);
+        if (lower >= upper.counter) {
+            continue;
+        }
+        struct chunk_place place;
+        result = strand_find_next(strands, upper.actor, lower + 1, &place);
+        uint64_t before = result == 0 && place.first > lower ? place.first - 1 : lower;
+        if (before < read->start.id.counter) {
+            read->start.id = (struct event_id){.counter = before, .actor = ACTORS_MAX};
+        }
+    }
+    disk_iterator_close(strands);
+    return result < 0 ? result : 0;
+}
+
 int read_step_stable(struct store *store, struct read *read)
 {
     assert(read->kind == READ_START);
     struct event_id cut;
-    int result = vector_up_to(store, read->start.id, false, &read->upper, &read->vector);
+    int result = read->start.stays_in_lower ? stay_in_lower(store, read) : 0;
+    if (result == 0) {
+        result = vector_up_to(store, read->start.id, false, &read->upper, &read->vector);
+    }
     while (result == 0 && (result = vector_cut(store, read, &cut)) == 0 && !event_id_is_none(cut)) {
         result = vector_up_to(store, cut, true, &read->upper, &read->vector);
     }

@@ -32,6 +32,8 @@ static int read_step(struct store *store, struct read *read)
         return read_step_stream(store, read);
     case READ_ARRIVAL:
         return read_step_arrival(store, read);
+    case READ_SHOWN:
+        return read_step_shown(store, read);
     case READ_EVENT:
         return read_step_event(store, read);
     case READ_LAST:

@@ -56,8 +56,7 @@ void readers_fit_streams(struct store *store)
     stream_cache_shrink(store->readers->streams, taken < bytes_max ? bytes_max - taken : 0);
 }
 
-// Whether a step may look at many events or names that it does not return.
-static bool may_search(const struct filter *filter)
+bool read_may_search(const struct filter *filter)
 {
     if (filter == NULL || filter_is_everything(filter)) {
         return false;
@@ -81,7 +80,7 @@ static enum read_lane lane_of(const struct read *read)
     if (read->steps_count >= FIRST_STEPS) {
         return LANE_LONG;
     }
-    return may_search(read->filter) ? LANE_SEARCH : LANE_DIRECT;
+    return read_may_search(read->filter) ? LANE_SEARCH : LANE_DIRECT;
 }
 
 void readers_add(struct readers *readers, struct read *read)

@@ -30,6 +30,7 @@ int read_step_canonical(struct store *store, struct read *read,
 // Answers READ_CANONICAL. The load of a numbered stream goes through the cache of streams.
 int read_step_stream(struct store *store, struct read *read) MUST_CHECK;
 int read_step_arrival(struct store *store, struct read *read) MUST_CHECK;
+int read_step_shown(struct store *store, struct read *read) MUST_CHECK;
 int read_step_event(struct store *store, struct read *read) MUST_CHECK;
 int read_step_last(struct store *store, struct read *read) MUST_CHECK;
 // A step towards the `count` highest matching ids below `bound`; when read->done, the lowest of

@@ -31,6 +31,8 @@ enum {
     WAVE_REMOVALS_MIN = 512,
     WAVE_PAUSE_MS = 400,
     WAVE_GATHER_MS_MAX = 4000,
+    HOLD_MS_MAX = 8000,
+    HELD_REMOVALS_MAX = 1024,
 };
 
 static void round_end(struct sweep_round *round)
@@ -730,10 +732,25 @@ static bool should_gather_wave(struct store *store)
     return round->is_gathering;
 }
 
+// See store_hold_sweep. An erasure, a lack of space and a long backlog do not wait.
+static bool should_wait_for_readers(struct store *store)
+{
+    struct sweep *sweep = store->sweep;
+    struct sweep_round *round = &sweep->round;
+    size_t count = atomic_load(&store->gone->pending_count);
+    round->held_since_ms = round->is_held ? round->held_since_ms : sweep->now_ms;
+    round->is_held = atomic_load(&sweep->round_holds) > 0 && count > 0 &&
+                     count < HELD_REMOVALS_MAX && !round->is_retry_wanted &&
+                     atomic_load(&sweep->hurry_bytes) == 0 &&
+                     sweep->now_ms - round->held_since_ms < HOLD_MS_MAX;
+    return round->is_held;
+}
+
 int sweep_step_round(struct store *store)
 {
     struct sweep_round *round = &store->sweep->round;
-    if (!round->members && (should_gather_trims(store) || should_gather_wave(store))) {
+    if (!round->members && (should_gather_trims(store) || should_gather_wave(store) ||
+                            should_wait_for_readers(store))) {
         return SWEEP_IDLE;
     }
     if (!round->members) {

@@ -106,6 +106,19 @@ void sweep_note_publish(struct store *store, bool has_thin_chunk, bool is_urgent
     }
 }
 
+// --- Readers -------------------------------------------------------------------------------------
+
+void store_hold_sweep(struct store *store)
+{
+    atomic_fetch_add(&store->sweep->round_holds, 1);
+}
+
+void store_release_sweep(struct store *store)
+{
+    unsigned before = atomic_fetch_sub(&store->sweep->round_holds, 1);
+    assert(before > 0);
+}
+
 // --- Stubs ---------------------------------------------------------------------------------------
 
 void store_set_keeper_time(struct store *store, uint64_t now_ms)

@@ -157,6 +157,9 @@ struct sweep_round {
     uint64_t began_ms;
     uint64_t wave_serial;   // the newest removal when the wave last grew
     uint64_t wave_grown_ms; // the time of that
+
+    bool is_held;
+    uint64_t held_since_ms;
     uint64_t wave_began_ms;
     bool is_gathering;        // a wave
     uint64_t retried_ms;      // when the last round began that included those removals
@@ -258,6 +261,7 @@ struct sweep {
     atomic_uint_fast64_t keeper_ms;
     atomic_uint_fast64_t first_recent; // an ordinal; 0: only timestamps count
     atomic_uint stub_holds;
+    atomic_uint round_holds;
     struct version_vector held_by_all;  // under `lock`
     atomic_uint repairs;                // commits that repaired chunks or gave them up
     atomic_uint_fast64_t system_chunks; // stored since the start

@@ -121,11 +121,6 @@ static bool has_new_bound(const struct subscription *subscription)
            found->tails_version == subscription->tails_version;
 }
 
-static bool feed_has_bound(const struct service *service)
-{
-    return service->feed.head.ordinal > service->bound.found.ordinal;
-}
-
 // Sets `upper` to the end of the round. ERR_MEMORY.
 static int adopt_bound(struct subscription *subscription)
 {
@@ -147,7 +142,7 @@ static int prepare_round(struct subscription *subscription, enum matches matches
     struct service *service = subscription->session->service;
     struct block *merged = NULL;
     bool is_known = version_vector_includes(&subscription->cursor, &subscription->upper) ||
-                    (matches != MATCHES_UNKNOWN && feed_has_bound(service) &&
+                    (matches != MATCHES_UNKNOWN &&
                      feed_merge(&service->feed, &subscription->live.reader, &subscription->cursor,
                                 &subscription->upper, &merged));
     subscription->reading.state = is_known ? READING_DONE : READING_PAUSED;
@@ -185,7 +180,7 @@ void subscription_await_round(struct subscription *subscription)
     struct subscription_frontier *frontier = &subscription->frontier;
     enum matches matches = find_matches(subscription);
     bool is_idle = needs_no_rounds(subscription, matches);
-    if (has_new_bound(subscription) && (!is_idle || feed_has_bound(service))) {
+    if (has_new_bound(subscription)) {
         begin_round(subscription, matches);
         return;
     }

@@ -6,6 +6,8 @@
 #include "server/session/node.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"
+#include "server/turn.h"
+#include "storage/read/readers.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 
@@ -77,6 +79,29 @@ static unsigned count_waiting_at(uint64_t ordinal)
         count += feed_reader_is_waiting(reader) && reader->ordinal == ordinal;
     }
     return count;
+}
+
+// Counts the live subscriptions that have had to read from the store.
+static unsigned count_own_reads(void)
+{
+    unsigned count = 0;
+    for (unsigned i = 0; i < STREAMS; i++) {
+        count += subscription_at(i)->live.ordinal_after_read > 0;
+    }
+    return count;
+}
+
+// Returns the index of a pattern that is the name of an early event.
+static unsigned first_with_events(void)
+{
+    for (size_t at = 0; at < fixture.log.events_count; at++) {
+        for (unsigned i = 0; i < STREAMS; i++) {
+            if (strcmp(fixture.log.events[at].name, patterns[i]) == 0) {
+                return i;
+            }
+        }
+    }
+    ck_abort_msg("no event has the name of a pattern");
 }
 
 static size_t check_all_streams(void)
@@ -269,9 +294,237 @@ START_TEST(subscriptions_get_events_of_blocks_that_have_left_the_memory)
     commit_singly(10);
     overflow_the_cache();
     client_run(&client);
-    ck_assert_uint_gt(fixture.service->feed.head.first, 1);
+    ck_assert_uint_eq(fixture.service->feed.head.first, 1);
     commit_singly(50);
     ck_assert_uint_gt(check_all_streams(), 10);
+    ck_assert_uint_eq(count_own_reads(), 0);
+    end();
+}
+END_TEST
+
+// Commits much more than the feed and the store's cache hold, without a turn.
+static void commit_burst_with(bool has_peers)
+{
+    for (unsigned i = 0; i < 200; i++) {
+        (void)fixture_produce(&fixture.log, 30);
+        if (has_peers && i % 4 == 0) {
+            fixture_replicate(&fixture.log, i % FIXTURE_PEERS, 1);
+        }
+    }
+    ck_assert_ptr_null(store_news(fixture.log.port, fixture.service->ordinal + 1));
+}
+
+static void commit_burst(void)
+{
+    commit_burst_with(true);
+}
+
+// As a loop does that sends only so many items in a turn. Returns the number of reads in the store
+// that subscriptions have made.
+static unsigned serve_slowly(size_t items)
+{
+    const struct feed *feed = &fixture.service->feed;
+    unsigned reads = 0;
+    for (bool has_moved = true; has_moved;) {
+        node_turn(&fixture);
+        ck_assert_uint_le(feed->chunks.bytes, feed->bytes_max + 16 * KIB);
+        (void)service_take_ready(fixture.service, false);
+        size_t taken = client_receive(&client, items);
+        if (taken == items) {
+            service_note_unsent(fixture.service);
+        }
+        has_moved = taken > 0 || fixture.is_woken;
+        for (struct read *read; (read = readers_first(fixture.log.store->readers)) != NULL;) {
+            reads += read->owner == READ_OF_SUBSCRIPTION;
+            has_moved |= store_step_read(fixture.log.store);
+        }
+    }
+    return reads;
+}
+
+START_TEST(a_burst_is_decoded_once_for_readers_that_the_loop_serves_slowly)
+{
+    for (int is_stable = 0; is_stable < 2; is_stable++) {
+        begin_with(256 * KIB);
+        fixture.log.names_count = STREAMS;
+        subscribe_in_order("/*/name", "", is_stable);
+        commit_burst_with(!is_stable);
+        ck_assert_uint_eq(serve_slowly(24), 0);
+        ck_assert_uint_eq(fixture.service->feed.chunks.decodes_count, fixture.service->ordinal);
+        ck_assert_uint_gt(check_all_streams(), 5000);
+        end();
+    }
+}
+END_TEST
+
+// The peers' events come late, so the feed meets low ids until the end of the burst.
+START_TEST(stable_order_does_not_pass_events_that_the_feed_has_not_matched)
+{
+    begin_with(4 * MIB);
+    subscribe_in_order("/*/name", "*", true);
+    commit_burst();
+    (void)serve_slowly(24);
+    ck_assert_uint_gt(check_all_streams(), 5000);
+    for (unsigned id = 1; id <= STREAMS; id++) {
+        const struct stream *stream = client_stream(&client, id);
+        for (size_t i = 1; i < stream->count; i++) {
+            ck_assert_int_lt(event_id_compare(stream->events[i - 1].id, stream->events[i].id), 0);
+        }
+    }
+    end();
+}
+END_TEST
+
+START_TEST(tails_by_attribute_share_one_scan)
+{
+    begin_with(256 * KIB);
+    fixture.log.has_attributes = true;
+    for (unsigned i = 0; i < STREAMS; i++) {
+        const char type = (char)('a' + i % 4);
+        struct request request = subscribe_request(i + 1, NULL);
+        fixture.log.wanted_type = type;
+        (void)fixture_conditions(&fixture.log, &request.subscribe.attributes[0]);
+        request.subscribe.attributes_count = 1;
+        (void)client_subscribe(&client, &request);
+    }
+    client_run(&client);
+    commit_burst();
+    ck_assert_uint_eq(serve_slowly(24), 0);
+    ck_assert_uint_eq(fixture.service->feed.chunks.decodes_count, fixture.service->ordinal);
+    for (unsigned i = 0; i < STREAMS; i++) {
+        fixture.log.wanted_type = (char)('a' + i % 4);
+        ck_assert_uint_gt(client_stream(&client, i + 1)->count, 500);
+        stream_check(client_stream(&client, i + 1), &fixture.log, NULL, NULL, 0);
+    }
+    end();
+}
+END_TEST
+
+// Returns the most turns in a row in which the full feed has not moved. No client takes anything.
+static unsigned count_yields(bool has_other_work)
+{
+    const struct feed *feed = &fixture.service->feed;
+    unsigned longest = 0;
+    for (unsigned yields = 0; feed->head.ordinal <= store_port_ordinal(fixture.log.port);) {
+        uint64_t ordinal = feed->head.ordinal;
+        node_turn(&fixture);
+        yields = feed->is_full && feed->head.ordinal == ordinal ? yields + 1 : 0;
+        longest = yields > longest ? yields : longest;
+        ck_assert(fixture.is_woken || !feed->is_full);
+        (void)service_take_ready(fixture.service, false);
+        if (has_other_work) {
+            service_note_unsent(fixture.service);
+        }
+        (void)store_step_read(fixture.log.store);
+    }
+    return longest;
+}
+
+START_TEST(the_feed_never_waits_for_a_full_socket_and_only_briefly_for_a_busy_loop)
+{
+    for (int is_busy = 0; is_busy < 2; is_busy++) {
+        begin_with(256 * KIB);
+        subscribe_all("/*/name", "*");
+        commit_burst();
+        unsigned yields = count_yields(is_busy);
+        ck_assert_uint_ge(yields, is_busy ? 16 : 0);
+        ck_assert_uint_le(yields, is_busy ? 25 : 1); // until the loop has tried the socket
+        client_run(&client);
+        ck_assert_uint_gt(check_all_streams(), 5000);
+        end();
+    }
+}
+END_TEST
+
+// The removal comes before the load, between the load and the matching, or after the matching.
+START_TEST(only_readers_of_removed_events_leave_the_feed_after_a_load)
+{
+    for (unsigned phase = 0; phase < 3; phase++) {
+        begin();
+        session_set_features(client.session, FEATURE_GONE);
+        subscribe_all("/kind1/name", "");
+        commit_burst();
+        if (phase == 1) {
+            node_turn(&fixture);
+            ck_assert(store_step_read(fixture.log.store));
+        } else if (phase == 2) {
+            node_settle(&fixture);
+        }
+        const unsigned removed = first_with_events();
+        (void)fixture_remove_held(&fixture.log, patterns[removed]);
+        client_run(&client);
+        ck_assert_uint_eq(client_stream(&client, removed + 1)->count, 0);
+        ck_assert_uint_eq(client_stream(&client, removed + 1)->gone_count, 1);
+        ck_assert_uint_eq(count_own_reads(), 1);
+        ck_assert_uint_gt(check_all_streams(), 100);
+        end();
+    }
+}
+END_TEST
+
+// Returns the number of events that have been swept so far.
+static uint64_t sweep_all(void)
+{
+    struct store_status status;
+    fixture_index(&fixture.log);
+    while (store_step_sweep(fixture.log.store, fixture.log.now_ms)) {
+    }
+    store_status(fixture.log.store, &status);
+    return status.swept_events;
+}
+
+START_TEST(the_sweep_waits_for_a_feed_that_is_behind_but_not_for_ever)
+{
+    for (int is_stuck = 0; is_stuck < 2; is_stuck++) {
+        begin_with(256 * KIB);
+        session_set_features(client.session, FEATURE_GONE);
+        subscribe_all("/kind1/name", "");
+        commit_burst();
+        node_turn(&fixture);
+        (void)fixture_remove_held(&fixture.log, "/kind2/**");
+        ck_assert_uint_eq(sweep_all(), 0);
+        if (is_stuck) {
+            fixture.log.now_ms += 8000;
+        } else {
+            ck_assert_uint_eq(serve_slowly(24), 0);
+        }
+        ck_assert_uint_gt(sweep_all(), 0);
+        client_run(&client);
+        ck_assert_uint_gt(check_all_streams(), 100);
+        end();
+    }
+}
+END_TEST
+
+START_TEST(readers_cross_holes_by_themselves_and_are_told_of_them)
+{
+    begin();
+    session_set_features(client.session, FEATURE_GONE);
+    subscribe_all("/kind1/name", "");
+    commit_burst();
+    const unsigned removed = first_with_events();
+    (void)fixture_remove_held(&fixture.log, patterns[removed]);
+    ck_assert_uint_gt(sweep_all(), 0);
+    client_run(&client);
+    ck_assert_uint_gt(fixture.service->feed.head.first, 1);
+    ck_assert_uint_eq(client_stream(&client, removed + 1)->gone_count, 1);
+    ck_assert_uint_gt(check_all_streams(), 100);
+    end();
+}
+END_TEST
+
+START_TEST(a_single_reader_does_not_wait_for_the_load_of_a_long_backlog)
+{
+    begin();
+    struct request request = subscribe_request(1, "/kind1/**");
+    const struct stream *stream = client_subscribe(&client, &request);
+    client_run(&client);
+    while (store_port_ordinal(fixture.log.port) <= 1024) {
+        (void)fixture_produce(&fixture.log, 2);
+    }
+    client_run(&client);
+    ck_assert_uint_eq(fixture.service->feed.chunks.decodes_count, 0);
+    stream_check(stream, &fixture.log, "/kind1/**", NULL, 0);
     end();
 }
 END_TEST
@@ -300,8 +553,8 @@ START_TEST(subscriptions_keep_waiting_when_a_new_event_of_another_name_is_remove
     subscribe_all("/other/", "");
     (void)fixture_produce(&fixture.log, 50);
     (void)fixture_remove_held(&fixture.log, "/kind1/**");
-    node_turn(&fixture);
-    ck_assert_uint_eq(fixture.service->in_flight, 0);
+    node_settle(&fixture);
+    ck_assert_uint_eq(count_own_reads(), 0);
     ck_assert_uint_eq(count_waiting_at(1), STREAMS);
     end();
 }
@@ -384,6 +637,14 @@ int main(void)
     suite_add(suite, matches_that_nobody_takes_are_bounded_and_read_later);
     suite_add(suite, a_turn_matches_only_so_much_and_a_cursor_ahead_waits_for_the_rest);
     suite_add(suite, subscriptions_get_events_of_blocks_that_have_left_the_memory);
+    suite_add(suite, a_burst_is_decoded_once_for_readers_that_the_loop_serves_slowly);
+    suite_add(suite, stable_order_does_not_pass_events_that_the_feed_has_not_matched);
+    suite_add(suite, tails_by_attribute_share_one_scan);
+    suite_add(suite, the_feed_never_waits_for_a_full_socket_and_only_briefly_for_a_busy_loop);
+    suite_add(suite, only_readers_of_removed_events_leave_the_feed_after_a_load);
+    suite_add(suite, the_sweep_waits_for_a_feed_that_is_behind_but_not_for_ever);
+    suite_add(suite, readers_cross_holes_by_themselves_and_are_told_of_them);
+    suite_add(suite, a_single_reader_does_not_wait_for_the_load_of_a_long_backlog);
     suite_add(suite, waiting_subscription_is_told_of_an_event_that_is_removed_before_its_turn);
     suite_add(suite, subscriptions_keep_waiting_when_a_new_event_of_another_name_is_removed);
     suite_add(suite, stable_order_asks_the_store_once_for_all_subscriptions);
