@@ -1,8 +1,10 @@
-// Most reads end after a few steps, and must not wait for replays. So first steps have a pool of
-// their own. It serves its newest and its oldest ticket alternately: a small read overtakes a crowd
-// that has just reconnected, and the crowd still moves on. Replays take turns in a second pool.
-// A search backwards begins again when it is parked, so it keeps its place until it ends. Such
-// searches have a third pool, where they hold up nobody else.
+// Most reads end after a few steps, and must not wait for replays. So first steps have pools of
+// their own, one for each kind of reader: a crowd that reconnects consists of tails, and does not
+// hold up a read with an end, or a tail that need not search. Such a pool serves its newest and its
+// oldest ticket alternately, so a newcomer overtakes the crowd of its own kind, which still moves.
+//
+// Replays take turns in another pool. A search backwards begins again when it is parked, so it
+// keeps its place until it ends. Such searches have the last pool, where they hold up nobody else.
 
 #include "server/delivery/read_places.h"
 
@@ -11,7 +13,8 @@
 #include "storage/store.h"
 
 enum {
-    BRIEF_PLACES_MAX = 8, // a newcomer may wait for all of them to end their steps
+    BRIEF_POOLS = POOL_REPLAYS,
+    BRIEF_PLACES_MAX = 8 * BRIEF_POOLS, // a newcomer may wait for a pool's steps to end
     BRIEF_STEPS_MAX = 4,
     PLACE_STEPS_MAX = 16, // before a place is passed on, if others wait
 };
@@ -28,7 +31,9 @@ void read_places_init(struct read_places *places, uint32_t count)
     uint32_t brief = count / 2 < BRIEF_PLACES_MAX ? count / 2 : BRIEF_PLACES_MAX;
     uint32_t searches = (count - brief) / 4;
     *places = (struct read_places){0};
-    pool_init(&places->pools[POOL_BRIEF], brief);
+    for (unsigned i = 0; i < BRIEF_POOLS; i++) {
+        pool_init(&places->pools[i], (brief + BRIEF_POOLS - 1) / BRIEF_POOLS);
+    }
     pool_init(&places->pools[POOL_REPLAYS], count - brief - searches);
     pool_init(&places->pools[POOL_SEARCHES], searches);
 }
@@ -37,6 +42,12 @@ void place_ticket_init(struct place_ticket *ticket, struct read *read)
 {
     *ticket = (struct place_ticket){.read = read};
     list_init(&ticket->link);
+}
+
+void place_ticket_classify(struct place_ticket *ticket, const struct filter *filter, bool is_tail)
+{
+    enum pool_kind tails = read_may_search(filter) ? POOL_SEARCHING_TAILS : POOL_DIRECT_TAILS;
+    ticket->first_pool = is_tail ? tails : POOL_BOUNDED_READS;
 }
 
 void read_places_leave(struct place_ticket *ticket)
@@ -69,7 +80,7 @@ static void take_place(struct place_pool *pool, struct place_ticket *ticket)
 static enum pool_kind pool_for(const struct place_ticket *ticket)
 {
     if (ticket->steps < BRIEF_STEPS_MAX) {
-        return POOL_BRIEF;
+        return ticket->first_pool;
     }
     bool is_search = ticket->read->kind == READ_LAST || ticket->read->kind == READ_NEIGHBOR;
     return is_search ? POOL_SEARCHES : POOL_REPLAYS;
@@ -121,9 +132,9 @@ struct place_ticket *read_places_grant(struct read_places *places)
             continue;
         }
         struct list_node *link = pool->waiting.next;
-        if (kind == POOL_BRIEF) {
-            places->serves_newest = !places->serves_newest;
-            link = places->serves_newest ? pool->waiting.previous : link;
+        if (kind < POOL_REPLAYS) {
+            pool->serves_newest = !pool->serves_newest;
+            link = pool->serves_newest ? pool->waiting.previous : link;
         }
         struct place_ticket *ticket = container_of(link, struct place_ticket, link);
         take_place(pool, ticket);

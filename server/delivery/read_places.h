@@ -6,6 +6,7 @@
 
 #include "proto/base/list.h"
 
+struct filter;
 struct read;
 
 enum ticket_state {
@@ -15,10 +16,22 @@ enum ticket_state {
     TICKET_IDLE,    // it has a place, which it loses if another read needs it
 };
 
+enum pool_kind {
+    // The first steps of each reader.
+    POOL_BOUNDED_READS,
+    POOL_DIRECT_TAILS,    // of one name, or of everything
+    POOL_SEARCHING_TAILS, // with a pattern or conditions
+    // Later steps.
+    POOL_REPLAYS,
+    POOL_SEARCHES, // backwards
+    POOL_KINDS,
+};
+
 // The claim of one reader. Its read is parked whenever it loses its place.
 struct place_ticket {
     struct read *read;
     enum ticket_state state;
+    enum pool_kind first_pool;
     struct place_pool *pool;
     struct list_node link;
     uint32_t steps;       // since place_ticket_renew
@@ -30,18 +43,11 @@ struct place_pool {
     uint32_t free_count;
     struct list_node waiting;
     struct list_node idle; // the longest first
-};
-
-enum pool_kind {
-    POOL_BRIEF,    // the first steps of each reader
-    POOL_REPLAYS,  // later steps
-    POOL_SEARCHES, // later steps of searches backwards
-    POOL_KINDS,
+    bool serves_newest;
 };
 
 struct read_places {
     struct place_pool pools[POOL_KINDS];
-    bool serves_newest;
     uint64_t turn;
 };
 
@@ -49,6 +55,9 @@ struct read_places {
 void read_places_init(struct read_places *places, uint32_t count);
 
 void place_ticket_init(struct place_ticket *ticket, struct read *read);
+
+// Chooses the pool of the reader's first steps.
+void place_ticket_classify(struct place_ticket *ticket, const struct filter *filter, bool is_tail);
 
 // The reader's next steps count as its first ones.
 static inline void place_ticket_renew(struct place_ticket *ticket)

@@ -569,6 +569,7 @@ static int subscription_fill(struct subscription *subscription,
     subscription->options.is_everything =
         filter_is_everything(filter) && !filter_wants_system(filter);
     subscription->filter = filter;
+    place_ticket_classify(&subscription->reading.ticket, filter, subscribe->end == END_NEVER);
     int err = 0;
     if (subscribe->start == START_AT_CURSOR) {
         err = decode_cursor(subscribe->start_cursor, &subscription->cursor);

@@ -92,6 +92,32 @@ START_TEST(a_small_read_overtakes_the_crowd)
 }
 END_TEST
 
+// A read with an end, and a tail of one name.
+START_TEST(tails_that_come_later_do_not_bury_a_small_read)
+{
+    for (int is_tail = 0; is_tail < 2; is_tail++) {
+        begin(3000);
+        struct request request =
+            subscribe_request(1, is_tail ? fixture.log.events[0].name : "/kind1/**");
+        request.subscribe.end = is_tail ? END_NEVER : END_NOW;
+        const struct stream *stream = client_subscribe(&client, &request);
+        (void)client_receive(&client, 1);
+        for (unsigned i = 0; i < CROWD; i++) {
+            request = subscribe_request(2, "/kind*/**");
+            (void)client_subscribe(&crowd[i], &request);
+            (void)client_receive(&crowd[i], 1);
+        }
+        for (unsigned i = 0; i < 4; i++) {
+            (void)store_step_read(fixture.log.store);
+            node_turn(&fixture);
+            (void)client_receive(&client, SIZE_MAX);
+        }
+        ck_assert_uint_gt(stream->count, 0);
+        end();
+    }
+}
+END_TEST
+
 START_TEST(clients_that_do_not_read_hold_no_place_and_little_memory)
 {
     begin(3000);
@@ -168,6 +194,7 @@ int main(void)
     Suite *suite = suite_create("server/service_places");
     suite_add(suite, replays_take_turns_and_get_all_events);
     suite_add(suite, a_small_read_overtakes_the_crowd);
+    suite_add(suite, tails_that_come_later_do_not_bury_a_small_read);
     suite_add(suite, clients_that_do_not_read_hold_no_place_and_little_memory);
     suite_add(suite, a_search_backwards_keeps_its_place_and_holds_up_no_replay);
     suite_add(suite, nothing_is_read_ahead_while_the_budget_is_used_up);
