@@ -163,15 +163,22 @@ static rocksdb_options_t *options_with_insert_hints(const struct disk_rocksdb_co
     return options;
 }
 
-// If the index's first level is small, it is cut into several tables. Each then overlaps only a
-// part of the next level, or none if new names come in order. These tables double with each level,
-// so that a large index does not have too many.
-static void set_table_sizes(rocksdb_options_t *options, const struct disk_rocksdb_config *config)
+// A merge rewrites each table that its input touches, and the tables of several writers always
+// touch. So a merged table of large values is no larger than a write buffer. A small first level is
+// cut into several tables, each of which overlaps only a part of the next level, or none if keys
+// come in order. These tables double with each level, or a large family would have too many.
+static void set_table_sizes(rocksdb_options_t *options, const struct disk_rocksdb_config *config,
+                            bool is_large)
 {
     enum { DOUBLINGS = 4 }; // the fifth level has tables of at most the usual size
     uint64_t usual = config->table_bytes > 0 ? config->table_bytes : TABLE_BYTES;
+    if (config->has_write_log && is_large) {
+        uint64_t buffer = write_buffer_bytes(config, true);
+        rocksdb_options_set_target_file_size_base(options, buffer < usual ? buffer : usual);
+        return;
+    }
     uint64_t level_bytes = first_level_bytes(config, false);
-    if (config->has_write_log || level_bytes == INDEX_LEVEL_BYTES_MAX) {
+    if (!config->has_write_log && level_bytes == INDEX_LEVEL_BYTES_MAX) {
         rocksdb_options_set_target_file_size_base(options, usual);
         return;
     }
@@ -196,7 +203,7 @@ static rocksdb_options_t *options_new(const struct disk_rocksdb_config *config,
     rocksdb_options_set_compaction_style(options, rocksdb_level_compaction);
     // tables_look expects the levels to fill from the top, which is not the default from 8.4 on.
     rocksdb_options_set_level_compaction_dynamic_level_bytes(options, false);
-    set_table_sizes(options, config);
+    set_table_sizes(options, config, is_large);
     rocksdb_options_set_max_bytes_for_level_base(options, first_level_bytes(config, is_large));
     if (config->has_write_log) {
         // A table of the sweep's deletions is small, but may span many tables of the next level.

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "proto/base/limits.h"
+#include "proto/base/random.h"
 #include "tests/unit/storage/disk/disk_fixture.h"
 
 enum { PATH_BYTES = 384, VALUE_BYTES = 4000 };
@@ -633,6 +634,40 @@ START_TEST(merges_of_the_index_do_not_keep_rewriting_old_keys)
 }
 END_TEST
 
+// Three strands arrive a little out of step. The keys of family 0 begin with the counter, as those
+// of chunks do, and those of family 1 with the actor. As above, a busy machine writes less.
+START_TEST(merges_of_several_strands_do_not_keep_rewriting_old_keys)
+{
+    enum { ACTORS = 3, FRAMES = 600, FRAME_ROWS = 16, LAG_ROWS = 40, ROW_BYTES = 1000 };
+    const unsigned family = (unsigned)_i;
+    struct random random;
+    random_init(&random, 1);
+    disk_fixture_init(&fixture, DISK_KIND_LOG);
+    struct disk_batch *batch = disk_batch_new(fixture.disk);
+    uint64_t before = bytes_written_by_process();
+    for (uint32_t frame = 0; frame < FRAMES; frame++) {
+        uint16_t actor = frame % ACTORS;
+        for (uint32_t row = 0; row < FRAME_ROWS; row++) {
+            uint8_t key[6];
+            uint8_t value[ROW_BYTES];
+            store_be32(family == 0 ? key : key + 2,
+                       frame / ACTORS * FRAME_ROWS + row + actor * LAG_ROWS);
+            store_be16(family == 0 ? key + 4 : key, actor);
+            random_bytes(&random, value, sizeof value);
+            disk_batch_put(batch, family, bytes_of(key, sizeof key), bytes_of(value, sizeof value));
+        }
+        ck_assert_int_eq(disk_write(fixture.disk, batch), 0);
+        disk_batch_clear(batch);
+    }
+    uint64_t percent =
+        (bytes_written_by_process() - before) * 100 / FRAMES / FRAME_ROWS / ROW_BYTES;
+    printf("# with the write-ahead log, %u %% of the bytes were written\n", (unsigned)percent);
+    ck_assert_uint_le(percent, family == 0 ? 450 : 750);
+    disk_batch_free(batch);
+    disk_fixture_deinit(&fixture);
+}
+END_TEST
+
 START_TEST(a_flush_that_fails_ends_writing_and_loses_nothing)
 {
     disk_fixture_init(&fixture, DISK_KIND_LOG);
@@ -732,6 +767,7 @@ int main(int argc, char **argv)
     suite_add(suite, a_spare_replaces_the_index_or_leaves_nothing_behind);
     suite_add(suite, the_index_goes_back_to_a_prefix_of_its_batches);
     suite_add(suite, merges_of_the_index_do_not_keep_rewriting_old_keys);
+    suite_add_loop(suite, merges_of_several_strands_do_not_keep_rewriting_old_keys, 0, 2);
     suite_add(suite, a_flush_that_fails_ends_writing_and_loses_nothing);
     suite_add(suite, a_full_disk_ends_writing_and_loses_nothing_synced);
     suite_add_loop(suite, a_destroyed_database_is_gone, DISK_KIND_LOG, DISK_KINDS);

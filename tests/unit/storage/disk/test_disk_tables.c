@@ -317,6 +317,10 @@ START_TEST(tables_that_found_no_room_to_be_merged_are_merged_later)
     struct buffer first = {0};
     struct buffer last = {0};
     disk_fixture_init(&fixture, DISK_KIND_LOG);
+    disk_fixture_close(&fixture);
+    struct disk_rocksdb_config config = disk_fixture_config(fixture.kind, fixture.path);
+    config.write_buffer_bytes = 4 * MIB; // so that a merge puts all rows into one table
+    ck_assert_int_eq(disk_rocksdb_open(&config, &fixture.disk, &reason), 0);
     ck_assert_int_eq(getrlimit(RLIMIT_FSIZE, &limit), 0);
     struct rlimit small = {.rlim_cur = ROWS * VALUE_BYTES * 3 / 4, .rlim_max = limit.rlim_max};
     signal(SIGXFSZ, SIG_IGN);
