@@ -81,8 +81,7 @@ static const struct syntax timers_syntax = {
              "namespace. Exit status 10 means that a timer was not waiting: it has fired, was "
              "erased, or is unknown. A list in JSON has at most 1 KiB of each event's data.",
     .examples = {"weir timers list -n '/orders/**'", "weir timers show 1042.2",
-                 "weir timers cancel 1042.2",
-                 "weir timers list -o json | jq -r .id | xargs -r weir timers cancel"},
+                 "weir timers cancel 1042.2", "weir timers list -o json | jq -r .due"},
 };
 
 // --- Listing and showing -----------------------------------------------------------------------

@@ -24,9 +24,11 @@ def keep_ms(path: str) -> int | None:
     return generations(path)[0]["keep_ms"]
 
 
-def month_old_backup(folder: str, *options: str) -> tuple[Server, str]:
+def month_old_backup(folder: str, *options: str, is_format_3: bool = False) -> tuple[Server, str]:
     """Its second generation has replaced the first 30 days ago."""
     node, path = Server(folder), os.path.join(folder, "backup")
+    if is_format_3:
+        node.restart_with_third_format()
     node.weir("backup", path, "--renew", "1000d", *options)
     node.weir("backup", path, "--renew", "now")
     for generation in "000001", "000002":
@@ -198,7 +200,7 @@ def a_restore_warns_of_a_time_that_may_not_be_meant(folder: str) -> None:
 @slow_test
 def version_1_continues_and_restores_a_location_with_records(folder: str) -> None:
     old = Programs("c074c96")
-    node, path = month_old_backup(folder, "--keep", "365d")
+    node, path = month_old_backup(folder, "--keep", "365d", is_format_3=True)
     with open(os.path.join(path, "stopped"), "wb"):
         pass
     node.produce("/a", "1")

@@ -60,8 +60,10 @@ def read(node: Member, query: str, headers: dict | None = None) -> list[str]:
 class Disaster:
     """The backup has "read" and "saved", but not "lost". There are files and HTTP cursors."""
 
-    def __init__(self, folder: str) -> None:
+    def __init__(self, folder: str, is_format_3: bool = False) -> None:
         self.old = start(folder, "old")
+        if is_format_3:
+            wait_until(self.old.restart_with_third_format().may_produce, "the node may produce")
         self.covered_file, self.ahead_file = Path(folder, "covered"), Path(folder, "ahead")
         self.covered = self.advance("read", self.covered_file)
         self.old.produce("/a", "saved")
@@ -374,7 +376,7 @@ def a_move_is_a_restore_and_a_link_for_the_rest(folder: str) -> None:
 
 @slow_test
 def a_restore_by_version_1_0_0_accepts_cursors_after_the_upgrade(folder: str) -> None:
-    released, case = Programs("c074c96"), Disaster(folder)
+    released, case = Programs("c074c96"), Disaster(folder, is_format_3=True)
     new, file = case.new, case.covered_file
     new.program = released.server
     go_live(new)

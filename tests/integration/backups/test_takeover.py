@@ -247,9 +247,11 @@ def fail_over(folder: str, node: Server, name: str) -> Server:
     return restore(folder, name, backup)
 
 
-def ahead(folder: str) -> tuple[Server, Server, str]:
+def ahead(folder: str, is_format_3: bool = False) -> tuple[Server, Server, str]:
     """The archive has a, b and lost. The new node has a, b and c, a child of a."""
     old = Server(folder)
+    if is_format_3:
+        old.restart_with_third_format()
     parent, _ = old.produce("/s/1", "a", "b")
     new = fail_over(folder, old, "lost")
     new.produce("/s/1", "c", options=("--parent", parent))
@@ -529,7 +531,7 @@ def a_replay_finds_a_takeover_that_the_last_file_does_not_repeat(folder: str) ->
 @slow_test
 def version_1_0_0_is_stopped_and_can_use_the_locations(folder: str) -> None:
     released = Programs("c074c96").weir
-    old, new, archive = ahead(folder)
+    old, new, archive = ahead(folder, is_format_3=True)
     backup = f"{folder}/backup-lost"
     saver = old.weir_start("backup", backup, *FOLLOW, program=released)
     exporter = old.weir_start("export", archive, *SALES, *FOLLOW, program=released)

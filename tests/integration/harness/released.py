@@ -19,6 +19,7 @@ DATA = os.path.join(ROOT, "tests", "data", "released")
 VERSIONS = ("6bf7308", "b3eeece", "3ccab51", "c074c96", "a123281b")  # the oldest first
 FORMAT_1_VERSIONS = ("6bf7308", "b3eeece")  # they cannot read cluster format 2
 FORMAT_2_VERSIONS = ("3ccab51",)  # it cannot read cluster format 3
+FORMAT_3_VERSIONS = ("c074c96", "a123281b")  # they cannot read cluster format 4
 EXAMPLES = ("produce", "consume", "respond", "worker")
 TARGETS = ("server/weir-server", "client-cli/weir", *(f"examples/{n}" for n in EXAMPLES))
 OPTIONS = ("-Dbuildtype=debug", "-Ddebug=false", "-Dtests=false", "-Djson=disabled")

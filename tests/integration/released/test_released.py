@@ -10,7 +10,8 @@ import os
 import shutil
 
 import session
-from harness.released import DATA, VERSIONS, Programs, each_recording, each_version, extract
+from harness.released import DATA, FORMAT_3_VERSIONS, VERSIONS, Programs, each_recording
+from harness.released import each_version, extract
 from harness.weir_test import CLI, SERVER, Server, event_key, expect, expect_equal, main, test
 
 # Wrong results that were corrected since: (command, what differs): why.
@@ -110,16 +111,22 @@ def a_subscription_goes_on_behind_what_was_done(folder, version):
     expect_equal(got, left, "events that were left")
 
 
-def answers(folder, weir, server_program, steps):
+def answers(folder, weir, server_program, steps, keeps_format_3):
     server = Server(folder, start=False)
     server.program = server_program
     server.start()
+    if keeps_format_3:
+        server.restart_with_third_format()
     return session.play(steps, server.port, weir, server_program, folder)
 
 
 def check_session(folder, version, weir, server):
     recorded = session.load(os.path.join(DATA, version, "session.json"))
-    now = answers(folder, weir, server, recorded)
+    # The commands of these versions refuse to back up a format that they do not know.
+    keeps_format_3 = weir != CLI and version in FORMAT_3_VERSIONS
+    if keeps_format_3:
+        recorded = [step for step in recorded if step["run"] != "weir cluster upgrade --yes"]
+    now = answers(folder, weir, server, recorded, keeps_format_3)
     for step in recorded:
         if step["run"] == DELETE and server == SERVER:
             step["stdout"] = REFUSED_DELETE

@@ -150,6 +150,7 @@ def use_format_of(version, cluster):
     else:
         for node in cluster.nodes.values():
             node.stop()
+            node.set_third_format()
         cluster.start()
 
 

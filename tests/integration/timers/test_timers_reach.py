@@ -5,11 +5,20 @@ import json
 import os
 
 from harness import archives, link_tools
-from harness.cluster import Cluster
+from harness.cluster import Cluster, wait_for_one_cluster
 from harness.http_requests import ask, post, refused
 from harness.released import Programs
 from harness.resp_client import Resp
-from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
+from harness.weir_test import (
+    Process,
+    Server,
+    expect,
+    expect_equal,
+    main,
+    slow_test,
+    test,
+    wait_until,
+)
 from timer_tools import (
     FAILED,
     NOT_STORED,
@@ -115,11 +124,9 @@ def expect_no_timers_before_the_upgrade(node):
 
 
 @test
-def a_cluster_of_an_older_format_refuses_timers_until_it_is_upgraded(folder):
+def a_cluster_of_format_3_refuses_timers_until_it_is_upgraded(folder):
     server = Server(folder)
-    server.stop()
-    server.set_second_format()
-    expect_no_timers_before_the_upgrade(server.start())
+    expect_no_timers_before_the_upgrade(server.restart_with_third_format())
 
 
 @slow_test
@@ -139,6 +146,31 @@ def a_released_node_refuses_timers_and_so_does_its_directory_at_first(folder):
     server.program = newest
     expect_equal(server.start().status()["format"], 3)
     expect_no_timers_before_the_upgrade(server)
+
+
+@slow_test
+def a_released_member_holds_the_upgrade_back_and_never_gets_a_timer(folder):
+    old = Programs(RELEASED)
+    with Cluster(folder, 2, start=False) as cluster:
+        newest, cluster[2].program = cluster[2].program, old.server
+        cluster.start()
+        expect_words(
+            cluster[1].weir("cluster", "upgrade", "--yes", status=FAILED).stderr, "upgrade it"
+        )
+        refused(cluster[1], "/events/a?delay=1ms", "x", status=501)
+        cluster[2].program = newest
+        cluster[2].restart()
+        wait_for_one_cluster(*cluster.running())
+        cluster[1].weir("cluster", "upgrade", "--yes")
+        options = ("--delay", "1ms", "--timeout", "60s")
+        (timer,) = cluster[2].weir("produce", "-n", "/a", *options, seconds=70).lines
+        (event,) = await_events(cluster[1], "/a", 1, program=old.weir)
+        expect_equal(event["attributes"], {"timer": timer}, "what a released command reads")
+        backup = ("backup", os.path.join(folder, "backup"))
+        expect_words(cluster[1].weir(*backup, program=old.weir, status=FAILED).stderr, "upgrade")
+        cluster[2].stop()
+        cluster[2].program = old.server
+        expect(Process(cluster[2].arguments()).wait() != 0, "it has opened the directory")
 
 
 if __name__ == "__main__":
