@@ -60,17 +60,26 @@ static int append_timer(struct output *output, const struct weir_produced *produ
     return to.err;
 }
 
+static int append_unknown(struct output *output, uint32_t count, bool is_json)
+{
+    int err = 0;
+    for (uint32_t i = 0; i < count && err == 0; i++) {
+        err = output_text(output, "%s\n", is_json ? "{\"id\":null,\"repeated\":true}" : "-");
+    }
+    return err;
+}
+
 int produced_text_append(struct output *output, const struct weir_produced *produced,
                          struct produced_style style)
 {
     struct weir_id id = produced->first;
     int err = 0;
     if (id.actor == 0) { // the leader no longer knows the ids of this repeated sequence
-        for (uint32_t i = 0; i < produced->count && err == 0; i++) {
-            err = output_text(output, "%s\n",
-                              style.is_json ? "{\"id\":null,\"repeated\":true}" : "-");
-        }
-        return err;
+        return append_unknown(output, produced->count, style.is_json);
+    }
+    if (style.is_timer && produced->is_repeat) { // a repeated transaction tells only its first id
+        err = append_timer(output, produced, 0, style.is_json);
+        return err != 0 ? err : append_unknown(output, produced->count - 1, style.is_json);
     }
     if (produced->stored_count == 0) { // a produce without conditions
         for (uint32_t i = 0; i < produced->count && err == 0; i++, id.counter++) {

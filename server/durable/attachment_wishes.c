@@ -89,6 +89,19 @@ enum wire_error check_rights(const struct attachments *attachments, struct bytes
     return WIRE_DENIED;
 }
 
+// Looks at the compiled patterns, because an escape can disguise a name in their text.
+static bool names_hidden(const struct filter *filter)
+{
+    for (size_t i = 0; i < filter_globs_count(filter); i++) {
+        bool is_exact;
+        struct bytes prefix = glob_prefix(filter_glob(filter, i), &is_exact);
+        if (is_exact ? namespace_is_hidden(prefix) : namespace_is_timer(prefix)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static enum wire_error check_definition(const struct subscription_definition *definition,
                                         struct reason *reason)
 {
@@ -96,19 +109,19 @@ static enum wire_error check_definition(const struct subscription_definition *de
     if (subscription_definition_check(definition, reason)) {
         return WIRE_INVALID_ARGUMENT;
     }
-    for (uint32_t i = 0; i < definition->entries_count; i++) {
-        if (namespace_is_hidden(definition->entries[i].text)) {
-            reason_set(reason, 0,
-                       "no subscription may have events of " ACCESS_NAMESPACE
-                       ", or the records of timers");
-            return WIRE_DENIED;
-        }
-    }
     int err = filter_new(definition->entries, definition->entries_count, &filter, reason);
-    if (err == 0) {
-        filter_unref(filter);
+    if (err) {
+        return err == ERR_MEMORY ? WIRE_BUSY : WIRE_INVALID_GLOB;
     }
-    return err == ERR_MEMORY ? WIRE_BUSY : err ? WIRE_INVALID_GLOB : 0;
+    bool is_hidden = names_hidden(filter);
+    filter_unref(filter);
+    if (is_hidden) {
+        reason_set(reason, 0,
+                   "no subscription may have events of " ACCESS_NAMESPACE
+                   ", or the records of timers");
+        return WIRE_DENIED;
+    }
+    return 0;
 }
 
 enum wire_error check_request(const struct attachments *attachments, struct bytes name,

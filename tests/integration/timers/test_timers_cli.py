@@ -90,7 +90,7 @@ def a_key_sets_its_timers_once(folder):
     timers = listed(server)
     common = [{"id": t["id"], "timer": t["id"]} for t in timers]
     expect_equal(first, [{**each, "repeated": False, "due": timers[0]["due"]} for each in common])
-    expect_equal(again, [{**each, "repeated": True} for each in common])
+    expect_equal(again, [{**common[0], "repeated": True}, {"id": None, "repeated": True}])
 
 
 @test

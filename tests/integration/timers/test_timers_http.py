@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Timers over HTTP: setting, listing, cancelling, transactions and tokens."""
 
+import functools
 import json
 import time
 from base64 import b64decode
@@ -22,6 +23,12 @@ from timer_tools import (
 )
 
 KEY = {"Idempotency-Key": "k"}
+
+
+def administrator(server):
+    """Returns `ask` with the server and an administrator's token."""
+    token = server.weir("access", "add", "admin", "--admin", "--quiet").stdout.strip()
+    return functools.partial(ask, server, headers={"Authorization": f"Bearer {token}"})
 
 
 @test
@@ -307,40 +314,48 @@ def producers_set_and_cancel_and_readers_list(folder):
 @test
 def no_request_reads_or_removes_the_records_of_timers(folder):
     server = Server(folder)
+    ask_as_admin = administrator(server)
     timer = set_timer(server, "/a", "secret")["id"]
     cancel(server, set_timer(server, "/a", "secret")["id"])
     set_timer(server, "/fired", query="delay=1ms")
     (fired,) = await_events(server, "/fired", 1)
     names = ("/$weir/timers//a", "/$weir/calendar")
-    patterns = (*names, "/$weir/timers/**", "/$weir/timers//*", "/$weir/\\timers/**")
+    patterns = (
+        *names,
+        "/$weir/timers/**",
+        "/$weir/timers//*",
+        "/$weir/\\timers/**",
+        "/\\$weir/timers/**",
+    )
     for pattern in map(quote, patterns):
         for target in ("/events", "/namespaces", "/namespaces/total", "/timers"):
-            ask(server, "GET", f"{target}?namespace={pattern}", status=403)
-        ask(server, "PUT", f"/subscriptions/s?namespace={pattern}", status=403)
-        policy = ask(server, "PUT", f"/retention?pattern={pattern}&age=1s", status=None)
-        expect(policy.status in (400, 403), "a policy is accepted", policy)
+            ask_as_admin("GET", f"{target}?namespace={pattern}", status=403)
+        ask_as_admin("PUT", f"/subscriptions/s?namespace={pattern}", status=403)
+        ask_as_admin("PUT", f"/retention?pattern={pattern}&age=1ms", status=None)
+    ask_as_admin("PUT", "/retention?pattern=**&age=1ms")
+    wait_until(lambda: not server.events(), "a round of the policies", SECONDS)
     for name in map(quote, names):
-        removal = ask(server, "DELETE", f"/events?namespace={name}", status=None)
+        removal = ask_as_admin("DELETE", f"/events?namespace={name}", status=None)
         expect(removal.status in (400, 403, 409), "a removal is accepted", removal)
     for pattern in map(quote, ("/$weir/**", "/$weir/*/**", "/$weir/t*/**", "/$weir/c*", "**")):
         for target in ("/events", "/namespaces"):
-            body = ask(server, "GET", f"{target}?namespace={pattern}").body.decode()
+            body = ask_as_admin("GET", f"{target}?namespace={pattern}").body.decode()
             expect("/timers/" not in body and "/calendar" not in body, pattern, body)
     actor = int(timer[20:])
     for counter in range(int(timer[:20]), int(fired["id"][:20]) + 3):
-        if f"{counter:020}{actor:05}" != fired["id"]:
-            ask(server, "GET", f"/event/{counter}.{actor}", status=404)
-            removal = ask(server, "DELETE", f"/event/{counter}.{actor}", status=None)
-            expect(removal.status in (400, 403, 404, 409), "a record is removed", removal)
+        ask_as_admin("GET", f"/event/{counter}.{actor}", status=404)
+        removal = ask_as_admin("DELETE", f"/event/{counter}.{actor}", status=None)
+        expect(removal.status in (400, 403, 404, 409), "a record is removed", removal)
     expect_equal([t["id"] for t in waiting(server)], [timer])
 
 
 @test
 def removing_a_namespace_counts_and_erases_its_timers(folder):
     server = Server(folder)
+    ask_as_admin = administrator(server)
     erased, kept = set_timer(server, "/a")["id"], set_timer(server, "/a/b")["id"]
-    expect_equal(ask(server, "DELETE", "/events/a?dry-run").json()["timers"], 1)
-    expect_equal(ask(server, "DELETE", "/events/a").json()["timers"], 1)
+    expect_equal(ask_as_admin("DELETE", "/events/a?dry-run").json()["timers"], 1)
+    expect_equal(ask_as_admin("DELETE", "/events/a").json()["timers"], 1)
     expect_equal(([t["id"] for t in waiting(server)], cancel(server, erased)), ([kept], False))
 
 

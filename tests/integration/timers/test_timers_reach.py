@@ -10,6 +10,7 @@ from harness.http_requests import ask, post, refused
 from harness.released import Programs
 from harness.resp_client import Resp
 from harness.weir_test import (
+    SERVER,
     Process,
     Server,
     expect,
@@ -61,7 +62,7 @@ def any_node_cancels_at_once_while_there_is_a_majority(folder):
         )
         for timer in (kept, "999999.1"):
             ask(alone, "DELETE", f"/timers/{timer}", status=503)
-        alone.weir("produce", "-n", "/a", "--delay", "1ms", "--timeout", "1s", status=NOT_STORED)
+        alone.weir("produce", "-n", "/a", "--delay", "1ms", status=NOT_STORED)
         expect_equal(([t["id"] for t in waiting(alone)], alone.events()), ([kept], []))
 
 
@@ -70,7 +71,7 @@ def a_read_only_node_lists_timers_and_changes_none(folder):
     server = Server(folder)
     timer = set_timer(server, "/a")["id"]
     server.stop()
-    server.options.append("--read-only")
+    server.arguments = lambda: [SERVER, "--read-only", server.data, "--port", str(server.port)]
     server.start()
     expect(post(server, "/events/a?delay=1h", "x", status=None).status >= 400, "it sets a timer")
     for each in (timer, "999999.1"):
@@ -103,6 +104,10 @@ def links_archives_and_redis_have_only_fired_events(folder):
         expect(all(b"timers" not in key for key in client.call("KEYS", "*")), "a record is listed")
 
 
+def format_of(node):
+    return ask(node, "GET", "/cluster").json()["format"]
+
+
 def expect_the_command_to_refuse(node, words):
     for options in ((), ("--key", "k"), ("--expect", "any"), ("--lines", "-")):
         arguments = ("produce", "-n", "/a", "--delay", "1ms", *options)
@@ -118,7 +123,7 @@ def expect_no_timers_before_the_upgrade(node):
         expect_words(transact(node, parts, 501)["detail"], "weir cluster upgrade")
     expect_equal((node.events("--linearizable"), waiting(node)), ([], []))
     node.weir("cluster", "upgrade", "--yes")
-    wait_until(lambda: node.status()["format"] == 4, "format 4")
+    wait_until(lambda: format_of(node) == 4, "format 4")
     set_timer(node, "/a", query="delay=1ms")
     expect_equal(len(await_events(node, "/a", 1)), 1)
 
@@ -144,7 +149,7 @@ def a_released_node_refuses_timers_and_so_does_its_directory_at_first(folder):
     ask(server, "DELETE", "/timers/1.1", status=404)
     server.stop()
     server.program = newest
-    expect_equal(server.start().status()["format"], 3)
+    expect_equal(format_of(server.start()), 3)
     expect_no_timers_before_the_upgrade(server)
 
 
