@@ -73,6 +73,8 @@ def set_and_cancel(browser, node):
     browser.wait_for(".facts", "<i>")
     browser.wait_for("td", MARKUP + "éé")
     browser.wait_for("td", "in 2 h")
+    is_cut = "[...document.querySelectorAll('td time')].some((e) => e.scrollWidth > e.clientWidth)"
+    expect_equal(browser.evaluate(is_cut), False, "whether a due time is cut off")
     expect_plain_and_narrow(browser)
     browser.click("#cancel-timer")
     browser.wait_for(".plan", "/mail/<i>")

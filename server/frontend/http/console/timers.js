@@ -73,7 +73,7 @@ function linkToEvent(id) {
 /** @param {Timer} timer */
 function drawDue({ due }) {
   const leftMs = Date.parse(due) - Date.now();
-  return h("div.titled", {}, h("time", { title: due }, dateTime(due)), leftMs > -PAUSE_MS * 2
+  return h("div.due", {}, h("time", { title: due }, dateTime(due)), leftMs > -PAUSE_MS * 2
     ? h("span.muted", {}, leftMs < 1000 ? "now" : `in ${duration(leftMs)}`)
     : h("span.warn.tinted", {}, `${duration(-leftMs)} overdue`));
 }
