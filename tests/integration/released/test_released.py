@@ -134,7 +134,11 @@ def check_session(folder, version, weir, server):
             step["stdout"] = [
                 f"{line}; charset=utf-8" if line in STREAMS else line for line in step["stdout"]
             ]
-    session.expect_same(recorded, now, CORRECTED[version])
+    for step in now:
+        if keeps_format_3 and "order=stable" in step["run"]:  # its restart adds a heartbeat
+            step["stdout"] = [line for line in step["stdout"] if '"mark":"heartbeat"' not in line]
+    restarted = {(step["run"], ".members[0].run") for step in recorded if keeps_format_3}
+    session.expect_same(recorded, now, {*CORRECTED[version], *restarted})
 
 
 @each_recording

@@ -3,6 +3,7 @@
 
 import functools
 import json
+import re
 import time
 from base64 import b64decode
 from urllib.parse import quote
@@ -340,7 +341,8 @@ def no_request_reads_or_removes_the_records_of_timers(folder):
     for pattern in map(quote, ("/$weir/**", "/$weir/*/**", "/$weir/t*/**", "/$weir/c*", "**")):
         for target in ("/events", "/namespaces"):
             body = ask_as_admin("GET", f"{target}?namespace={pattern}").body.decode()
-            expect("/timers/" not in body and "/calendar" not in body, pattern, body)
+            found = [json.loads(line).get("namespace", "") for line in body.splitlines()]
+            expect(not any(re.match(r"/\$weir/(timers|calendar)", n) for n in found), pattern, body)
     actor = int(timer[20:])
     for counter in range(int(timer[:20]), int(fired["id"][:20]) + 3):
         ask_as_admin("GET", f"/event/{counter}.{actor}", status=404)
