@@ -20,11 +20,11 @@ from ._errors import (
     VersionConflict,
     WeirError,
 )
-from ._events import Event, NewEvent, Produced, Removal, pattern_of
+from ._events import Event, NewEvent, Produced, Removal, Timer, pattern_of
 from ._local_node import LocalNode, local_node
 from ._managing import Change, Namespace, NewToken, Policy, PolicyPreview, Subscription, Token
 from ._reading import AsyncEvents
-from ._transacting import Append, Check, Committed, Part, PartResult, Trim
+from ._transacting import Append, Cancel, Check, Committed, Part, PartResult, Trim
 from ._working import AsyncJob
 
 __all__ = [
@@ -35,6 +35,7 @@ __all__ = [
     "AsyncWeir",
     "BadBlob",
     "BadRequest",
+    "Cancel",
     "Change",
     "Check",
     "Committed",
@@ -62,6 +63,7 @@ __all__ = [
     "Removal",
     "Snapshots",
     "Subscription",
+    "Timer",
     "Token",
     "Trim",
     "Unavailable",

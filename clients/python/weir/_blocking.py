@@ -8,13 +8,14 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from ._aggregates import Aggregate, Loaded
 from ._blobs import Download
 from ._client import AsyncWeir, Source
-from ._events import Duration, Event, Produced
+from ._events import Duration, Event, Produced, Timer
 from ._interrupts import SignalWatch, is_handling_interrupt
 from ._managing import Namespace, Subscription, Token
 from ._managing import namespace_pages, subscription_pages, token_pages
 from ._processing import Processor
 from ._reading import AsyncEvents, OnGone, OnRestore
 from ._runtime import BlockingRuntime, run
+from ._timers import TimerPages
 from ._transacting import Part
 from ._working import AsyncJob, Backoff, LeasedEvent, Worker
 
@@ -88,7 +89,7 @@ def _iterating(
 
 
 class Job(LeasedEvent):
-    """An event that this worker holds until it calls `ack` or `nack`."""
+    """An event that this worker holds until it calls `ack`, `nack` or `park`."""
 
     __slots__ = ("_inner",)
 
@@ -98,6 +99,7 @@ class Job(LeasedEvent):
 
     ack = _blocking(AsyncJob.ack)
     nack = _blocking(AsyncJob.nack)
+    park = _blocking(AsyncJob.park)
     reply = _blocking(AsyncJob.reply)
 
 
@@ -149,6 +151,8 @@ class Weir:
     produce = _blocking(AsyncWeir.produce)
     produce_batch = _blocking(AsyncWeir.produce_batch)
     transact = _blocking(AsyncWeir.transact)
+    timer = _blocking(AsyncWeir.timer)
+    cancel_timer = _blocking(AsyncWeir.cancel_timer)
     consume = _iterating(AsyncWeir.consume)
     get = _blocking(AsyncWeir.get)
     last = _blocking(AsyncWeir.last)
@@ -170,6 +174,12 @@ class Weir:
     set_policy = _blocking(AsyncWeir.set_policy)
     preview_policy = _blocking(AsyncWeir.preview_policy)
     delete_policy = _blocking(AsyncWeir.delete_policy)
+
+    def timers(
+        self, pattern: str | None = None, *, wait_for: str | None = None
+    ) -> Generator[Timer, None, None]:
+        """Iterates by due time over the waiting timers whose namespace matches, or over all."""
+        return _generate(TimerPages(self._inner._cluster, pattern, wait_for))
 
     def namespaces(
         self, pattern: str | None = None, *, after: str | None = None

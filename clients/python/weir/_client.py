@@ -21,6 +21,8 @@ from ._events import (
     Event,
     Expect,
     Produced,
+    Timer,
+    any_attribute_parameters,
     attribute_parameters,
     duration_text,
     encode_batch,
@@ -38,6 +40,7 @@ from ._processing import Handler, Processor
 from ._producing import store
 from ._reading import AsyncEvents, OnGone, OnRestore
 from ._runtime import AsyncioRuntime, Runtime
+from ._timers import TimerPages, timer_path
 from ._transacting import Committed, Part, transact
 from ._updating import History, append_decided
 from ._working import AsyncJob, Backoff, Worker, subscription_path
@@ -132,11 +135,14 @@ class AsyncWeir(Managing):
         key: str | None = None,
         ttl: Duration | None = None,
         replicas: int | None = None,
+        delay: Duration | None = None,
+        at: datetime | None = None,
     ) -> Produced:
         """Stores an event. Bytes and text are stored as they are, and other values as JSON.
 
-        With `key` or `expect`, it is sent again until a node answers, and is stored once.
-        Otherwise a lost answer raises UnknownOutcome.
+        With `delay` or `at`, it sets a timer, and the event appears then. With one of these, `key`
+        or `expect`, it is sent again until a node answers, and is stored once. Otherwise a lost
+        answer raises UnknownOutcome.
         """
         return await store(
             self._cluster,
@@ -148,6 +154,8 @@ class AsyncWeir(Managing):
             key=key,
             ttl=ttl,
             replicas=replicas,
+            delay=delay,
+            at=at,
         )
 
     async def produce_batch(
@@ -161,6 +169,8 @@ class AsyncWeir(Managing):
         key: str | None = None,
         ttl: Duration | None = None,
         replicas: int | None = None,
+        delay: Duration | None = None,
+        at: datetime | None = None,
     ) -> Produced:
         """Stores all events or none. Each is data, as for `produce`, or a NewEvent."""
         return await store(
@@ -174,6 +184,8 @@ class AsyncWeir(Managing):
             key=key,
             ttl=ttl,
             replicas=replicas,
+            delay=delay,
+            at=at,
         )
 
     async def transact(self, *parts: Part, key: str | None = None) -> Committed:
@@ -183,6 +195,25 @@ class AsyncWeir(Managing):
         calls, and counts in the namespace of the first event.
         """
         return await transact(self._cluster, parts, key)
+
+    def timers(
+        self, pattern: str | None = None, *, wait_for: str | None = None
+    ) -> AsyncGenerator[Timer, None]:
+        """Iterates by due time over the waiting timers whose namespace matches, or over all."""
+        return _generate(TimerPages(self._cluster, pattern, wait_for))
+
+    async def timer(self, id: str, *, wait_for: str | None = None) -> Timer:
+        """Returns the waiting timer with this id, or raises NotFound."""
+        request = Request("GET", timer_path(id), {"wait-for": wait_for})
+        return Timer(await self._cluster.call_new_path(request))
+
+    async def cancel_timer(self, id: str) -> bool:
+        """Returns True if the timer never fires, and False if it has fired or is unknown.
+
+        After an error the timer may be cancelled. It is safe to call again.
+        """
+        answer = await self._cluster.call_new_path(Request("DELETE", timer_path(id)))
+        return bool(answer["cancelled"])
 
     def consume(
         self,
@@ -197,6 +228,7 @@ class AsyncWeir(Managing):
         before: str | None = None,
         until: str | None = None,
         attributes: Attributes | None = None,
+        any_attributes: Attributes | None = None,
         parent: str | None = None,
         order: Literal["stable"] | None = None,
         wait_for: str | None = None,
@@ -211,7 +243,9 @@ class AsyncWeir(Managing):
         events, and never gives up on the nodes. With `latest`, it yields the last event of each
         namespace. Removed events raise Gone, unless `on_gone` takes the notice. A cursor that is
         ahead of a restored backup raises BadRequest, unless `on_restore` is "continue".
+        An event must have all `attributes`, and for each key of `any_attributes` one of its values.
         """
+        self._cluster.warn_of_contradictions(attributes)
         if last and not follow:  # a resumed read must not go on to newer events
             limit = last if limit is None else min(limit, last)
         query = {
@@ -225,6 +259,7 @@ class AsyncWeir(Managing):
             "before": before,
             "until": until,
             "attr": attribute_parameters(attributes),
+            "attr-any": any_attribute_parameters(any_attributes),
             "parent": parent,
             "order": order,
             "wait-for": wait_for,
@@ -359,6 +394,8 @@ class AsyncWeir(Managing):
         ack_wait: Duration | None = None,
         retry_delay: Duration | None = None,
         retry_delay_max: Duration | None = None,
+        attributes: Attributes | None = None,
+        any_attributes: Attributes | None = None,
         **options: object,
     ) -> dict[str, Any]:
         """Creates a durable subscription unless it exists, and returns its description.
@@ -366,7 +403,13 @@ class AsyncWeir(Managing):
         A failed job comes again after `retry_delay`, doubled for each earlier attempt up to
         `retry_delay_max`. Further options are those of `weir subscriptions create`, such as
         `attempts` and `group_key`. Raises Conflict if the subscription exists with other options.
+        `attributes` and `any_attributes` select events, as in `consume`.
         """
+        self._cluster.warn_of_contradictions(attributes)
+        query = {
+            "attr": attribute_parameters(attributes),
+            "attr-any": any_attribute_parameters(any_attributes),
+        }
         options |= {"namespace": list(patterns) or None, "from": start, "since": time_text(since)}
         options["ack_wait"] = duration_text(ack_wait)
         options["retry_delay"] = duration_text(retry_delay)
@@ -376,7 +419,7 @@ class AsyncWeir(Managing):
             for option, value in options.items()
             if value is not None
         }
-        request = Request("PUT", subscription_path(name), body=to_json(body).encode())
+        request = Request("PUT", subscription_path(name), query, to_json(body).encode())
         return dict(await self._cluster.call(request))
 
     async def unsubscribe(self, name: str) -> None:

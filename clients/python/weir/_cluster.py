@@ -9,7 +9,9 @@ import time
 from collections.abc import Sequence
 from typing import Any
 
-from ._errors import Unavailable, UnknownOutcome, VersionConflict, WeirError, error_of_answer
+from ._errors import Unavailable, UnknownOutcome, VersionConflict, WeirError
+from ._errors import error_of_answer, old_nodes_explained
+from ._events import Attributes, contradictions
 from ._http import Exchange, Node, Request
 from ._identity import HEADER, Identity, WrongCluster
 from ._runtime import Runtime
@@ -56,6 +58,13 @@ class Cluster:
             "load, execute and update skip them. Pass an expect, such as 'any'",
         )
 
+    def warn_of_contradictions(self, attributes: Attributes | None) -> None:
+        for key in contradictions(attributes):
+            self.warn_once(
+                f"an event must have all the given values of the attribute {key}",
+                "for any of them, use any_attributes",
+            )
+
     def leave(self, node: Node) -> None:
         if self.current is node:
             self.current = self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
@@ -90,6 +99,11 @@ class Cluster:
     async def call(self, request: Request, timeout: float | None = None) -> Any:
         """Sends a request that is safe to repeat, and returns its JSON, or the first line of it."""
         return await Attempts(self, timeout or self.timeout).call(request)
+
+    async def call_new_path(self, request: Request) -> Any:
+        """Like `call`, for a path that nodes up to 1.1.0 lack."""
+        with old_nodes_explained():
+            return await self.call(request)
 
 
 class Attempts:

@@ -3,8 +3,10 @@
 No other module looks into the text of a node's error.
 """
 
+import contextlib
 import json
 import re
+from collections.abc import Iterator
 from typing import Any
 
 from ._events import Event, Produced, name_of
@@ -43,7 +45,7 @@ class Denied(WeirError):
 
 
 class NotFound(WeirError):
-    """The event, subscription or blob does not exist."""
+    """The event, timer, subscription or blob does not exist."""
 
 
 class Gone(WeirError):
@@ -127,6 +129,27 @@ _RELEASED_TEXTS = {
     "this token is not valid here": "unknown_token",
     "unknown parameter '": "unknown_parameter",
 }
+
+# Their refusals of timers, and of the newer options of queues.
+_TOO_OLD = re.compile(
+    r"""unknown (parameter '(delay|at|attr-any|paused|rate)'|key "(delay|at|cancel)")"""
+)
+
+
+def _too_old(cause: str, status: int | None) -> WeirError:
+    detail = f"this node is too old for this call ({cause}): upgrade weir on all nodes"
+    return WeirError(detail, status, "needs_upgrade")
+
+
+@contextlib.contextmanager
+def old_nodes_explained() -> Iterator[None]:
+    """Tells a path that the node lacks from a missing timer or subscription."""
+    try:
+        yield
+    except NotFound as error:
+        if error.detail.startswith("there is nothing at this path"):
+            raise _too_old("unknown path", error.status) from error
+        raise
 
 
 def _detail_code_of(problem: dict[str, Any]) -> str | None:
@@ -213,6 +236,8 @@ def error_of_answer(status: int, body: bytes) -> WeirError:
 
 
 def _error_of_problem(problem: dict[str, Any], detail: str, status: int, kind: str) -> WeirError:
+    if status == 400 and "detail_code" not in problem and (unknown := _TOO_OLD.search(detail)):
+        return _too_old(unknown[0], status)
     if kind == "version_conflict":
         conflict = VersionConflict(detail, status, kind)
         conflict.version, conflict.expectation = problem["version"], problem["expectation"]

@@ -2,6 +2,7 @@
 
 import base64
 import json
+import math
 import re
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
@@ -15,8 +16,8 @@ Expect = int | Literal["any", "none", "exists"]
 to_json = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":")).encode
 
 
-class Event:
-    """A stored event. Its fields are decoded on access, which keeps long reads fast."""
+class _Content:
+    """The fields that events and timers share. Decoding them on access keeps long reads fast."""
 
     __slots__ = ("_fields",)
 
@@ -32,22 +33,8 @@ class Event:
         return name_of(self._fields["namespace"])
 
     @property
-    def timestamp(self) -> datetime:
-        return datetime.fromisoformat(self._fields["timestamp"])
-
-    @property
     def parent(self) -> str | None:
         return self._fields.get("parent")
-
-    @property
-    def number(self) -> int | None:
-        """The number in its namespace, if the event was produced with `expect`."""
-        return self._fields.get("number")
-
-    @property
-    def cursor(self) -> str | None:
-        """The `start` that continues right after this event, if it came from `consume`."""
-        return self._fields.get("cursor")
 
     @property
     def attributes(self) -> dict[str, str | bytes | list[str | bytes]]:
@@ -81,7 +68,7 @@ class Event:
         return json.loads(self.text)
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Event) and self.id == other.id
+        return isinstance(other, _Content) and self.id == other.id
 
     def __hash__(self) -> int:
         return hash(self.id)
@@ -90,6 +77,52 @@ class Event:
         data = self.data
         shown = f"{data[:60]!r}..." if len(data) > 60 else repr(data)
         return f"<{type(self).__name__} {self.id} {self.namespace} {shown}>"
+
+
+class Event(_Content):
+    """A stored event."""
+
+    __slots__ = ()
+
+    @property
+    def timestamp(self) -> datetime:
+        return datetime.fromisoformat(self._fields["timestamp"])
+
+    @property
+    def number(self) -> int | None:
+        """The number in its namespace, if the event was produced with `expect`."""
+        return self._fields.get("number")
+
+    @property
+    def cursor(self) -> str | None:
+        """The `start` that continues right after this event, if it came from `consume`."""
+        return self._fields.get("cursor")
+
+
+class Timer(_Content):
+    """A waiting timer, with the event that it will store."""
+
+    __slots__ = ()
+
+    @property
+    def due(self) -> datetime:
+        return datetime.fromisoformat(self._fields["due"])
+
+    @property
+    def numbered(self) -> bool:
+        """Whether the event will get a number."""
+        return bool(self._fields["numbered"])
+
+    @property
+    def ttl(self) -> timedelta | None:
+        """The time for which the event will live."""
+        ms = self._fields.get("ttl_ms")
+        return None if ms is None else timedelta(milliseconds=ms)
+
+    @property
+    def cut(self) -> bool:
+        """Whether the data is incomplete. A list has at most 1 KiB of it."""
+        return bool(self._fields.get("cut"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,13 +139,18 @@ class NewEvent:
 
 @dataclass(frozen=True, slots=True)
 class Produced:
-    """The result of a produce. `id` and `number` are those of its first event."""
+    """The result of a produce. `id` and `number` are those of its first event.
+
+    With `delay` or `at`, `timer` is the id of the first timer. A repeat has no `due`.
+    """
 
     id: str
     cursor: str
     count: int
     number: int | None
     repeated: bool
+    timer: str | None = None
+    due: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,6 +206,22 @@ def time_text(when: datetime | str | None) -> str | None:
     return when
 
 
+def timer_members(delay: Duration | None, at: datetime | None) -> dict[str, str | None]:
+    """Returns what makes timers of events. It rounds up, so that no timer fires early."""
+    members: dict[str, str | None] = {}
+    if delay is not None:
+        members["delay"] = f"{math.ceil(round(seconds_of(delay) * 1000, 3))}ms"
+    if at is not None:
+        if not isinstance(at, datetime):
+            raise TypeError(f"at is a datetime, not a {type(at).__name__}")
+        members["at"] = time_text(at.astimezone(timezone.utc) + timedelta(microseconds=999))
+    return members
+
+
+def due_of(answer: dict[str, Any]) -> datetime | None:
+    return datetime.fromisoformat(answer["due"]) if "due" in answer else None
+
+
 def encode_data(data: object) -> bytes:
     """Bytes and text stay as they are, None is no data, and other values become JSON."""
     if isinstance(data, (bytes, bytearray, memoryview)):
@@ -189,6 +243,19 @@ def attribute_parameters(attributes: Attributes | None) -> list[bytes]:
             raise ValueError(f"the attribute key {key!r} must not contain '='")
         found += [key.encode() + b"=" + each for each in _values(value)]
     return found
+
+
+def any_attribute_parameters(attributes: Attributes | None) -> list[bytes]:
+    """Returns the values of the parameter `attr-any`."""
+    for key, values in (attributes or {}).items():
+        if values == []:  # the node would not hear of the condition, and deliver all events
+            raise ValueError(f"any_attributes needs at least one value for {key!r}")
+    return attribute_parameters(attributes)
+
+
+def contradictions(attributes: Attributes | None) -> list[str]:
+    """Returns the keys for which a selection demands several values at once."""
+    return [key for key, value in (attributes or {}).items() if len(set(_values(value))) > 1]
 
 
 def _data_member(data: object) -> str:

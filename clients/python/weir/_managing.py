@@ -87,6 +87,7 @@ class Subscription(TypedDict):
     patterns: list[str]
     names: list[str]
     attributes: list[dict[str, str]]
+    any_attributes: NotRequired[list[dict[str, str]]]
     not_before: str | None
     order: Literal["arrival", "stable"]
     group_key: str
@@ -95,6 +96,8 @@ class Subscription(TypedDict):
     ack_wait_ms: int
     retry_delay_ms: NotRequired[int]
     retry_delay_max_ms: NotRequired[int]
+    paused: NotRequired[bool]
+    rate: NotRequired[str | None]
     checkpoint_every: int
     checkpoint_after_ms: int
     queue: int
@@ -220,10 +223,14 @@ class Managing:
         concurrency: int | None = None,
         retry_delay: Duration | None = None,
         retry_delay_max: Duration | None = None,
+        paused: bool | None = None,
+        rate: str | None = None,
     ) -> Subscription:
         """Changes the given options of a durable subscription, and returns it.
 
         Its position, its leases and the attempts of its jobs stay. Raises NotFound.
+        While it is `paused`, it delivers nothing. `rate` limits the deliveries to all workers
+        together, such as "100/1s", and "none" removes the limit.
         """
         options = {
             "attempts": attempts,
@@ -231,6 +238,8 @@ class Managing:
             "concurrency": concurrency,
             "retry-delay": duration_text(retry_delay),
             "retry-delay-max": duration_text(retry_delay_max),
+            "paused": None if paused is None else to_json(paused),
+            "rate": rate,
         }
         request = Request("PATCH", subscription_path(name), options)
         return cast(Subscription, await self._change(request, "call again"))

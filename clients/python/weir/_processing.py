@@ -30,7 +30,7 @@ from ._events import Duration, Event, NewEvent, Removal, seconds_of
 from ._patterns import matches
 from ._reading import AsyncEvents, OnGone, OnRestore, read_newest
 from ._reporting import Reporter
-from ._transacting import Append, Part, Trim, commit, drop_old, encode_part
+from ._transacting import Append, Check, Part, commit, drop_old, encode_part
 
 Handler = Callable[[Event], Iterable[Part] | Awaitable[Iterable[Part]]]
 
@@ -62,7 +62,7 @@ class _Batch:
 
 
 def _is_conditional(part: Part) -> bool:
-    return not isinstance(part, Trim) and part.expect not in (None, "any")
+    return isinstance(part, Append | Check) and part.expect not in (None, "any")
 
 
 def _is_empty(part: Part) -> bool:
@@ -296,8 +296,9 @@ class Processor:
         names = _destinations(part) if isinstance(part, Append) else set()
         if self._position in (part.namespace, *names):
             raise ValueError(f"{self._position} is for the position: store the results elsewhere")
-        for name in names:
-            self._refuse_loop(name)
+        if isinstance(part, Append) and part.delay is None and part.at is None:
+            for name in names:  # a processor may read its own timeouts
+                self._refuse_loop(name)
 
     def _refuse_loop(self, namespace: str) -> None:
         for pattern in self._patterns:
@@ -340,7 +341,7 @@ class Processor:
         if not isinstance(error, VersionConflict) or not error.part:
             return False
         part = batch.parts[error.part - 1]
-        assert not isinstance(part, Trim)
+        assert isinstance(part, Append | Check)
         conflict = batch.last_id, part.namespace, part.expect
         is_new, self._last_conflict = conflict != self._last_conflict, conflict
         return is_new

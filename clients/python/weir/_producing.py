@@ -2,11 +2,13 @@
 
 import re
 import uuid
+from datetime import datetime
 from typing import Any
 
 from ._cluster import Attempts, Cluster, log
 from ._errors import Conflict, NotReplicated
 from ._events import Attributes, Duration, Expect, Produced, attribute_parameters, duration_text
+from ._events import due_of, timer_members
 from ._http import Request, header_value
 
 REPLICAS_SECONDS = 5.0
@@ -28,6 +30,8 @@ def _produced_of(answer: dict[str, Any]) -> Produced:
         answer.get("count", 1),
         answer.get("number"),
         answer.get("repeated", False),
+        answer.get("timer"),
+        due_of(answer),
     )
 
 
@@ -58,10 +62,13 @@ async def store(
     key: str | None = None,
     ttl: Duration | None = None,
     replicas: int | None = None,
+    delay: Duration | None = None,
+    at: datetime | None = None,
     is_optional: bool = False,
 ) -> Produced:
-    if key is None and expect is not None:
-        key = uuid.uuid4().hex  # otherwise a retry would conflict with its own events
+    timer = timer_members(delay, at)
+    if key is None and (expect is not None or timer):
+        key = uuid.uuid4().hex  # otherwise a retry would conflict, or set a second timer
     headers = (JSON_LINES if is_batch else {}) | key_header(key)
     query = {
         "namespace": namespace,
@@ -70,6 +77,7 @@ async def store(
         "expect": None if expect is None else str(expect),
         "ttl": duration_text(ttl),
         "replicas": replicas,
+        **timer,
     }
     attempts = Attempts(cluster, cluster.timeout, REPLICAS_SECONDS if replicas else 0, is_optional)
     status, answer = await attempts.produce(Request("POST", "/events", query, body, headers), key)

@@ -83,7 +83,7 @@ class AsyncEvents:
         self._is_done = False
         # A number tells a node exactly what was read, so it is the better place to resume from.
         self._counts = bool(query.get("from-number")) and not any(
-            query.get(name) for name in ("latest", "attr", "parent")
+            query.get(name) for name in ("latest", "attr", "attr-any", "parent")
         )
         has_start = any(query.get(name) for name in ("from", "since", "last"))
         self._next_number = query["from-number"] if self._counts and not has_start else None

@@ -4,22 +4,29 @@ import json
 import uuid
 from collections.abc import Iterable, Sequence
 from dataclasses import KW_ONLY, dataclass
+from datetime import datetime
 from typing import Any
 
 from ._cluster import Attempts, Cluster, log
 from ._errors import NotFound, WeirError
-from ._events import Expect, check_batch, encode_events, to_json
+from ._events import Duration, Expect, check_batch, due_of, encode_events, timer_members, to_json
 from ._http import Request
 from ._producing import JSON_LINES, key_header
 
 
 @dataclass(frozen=True, slots=True)
 class Append:
-    """Events for a namespace: data, or NewEvents. With `expect`, they get numbers."""
+    """Events for a namespace: data, or NewEvents. With `expect`, they get numbers.
+
+    With `delay` or `at`, each becomes a timer, which can only expect "any".
+    """
 
     namespace: str
     events: Sequence[object]
     expect: Expect | None = None
+    _: KW_ONLY
+    delay: Duration | None = None
+    at: datetime | None = None
 
     def __post_init__(self) -> None:
         check_batch(self.events)
@@ -49,18 +56,32 @@ class Trim:
             raise ValueError("a Trim needs either keep or before")
 
 
-Part = Append | Check | Trim
+@dataclass(frozen=True, slots=True)
+class Cancel:
+    """Cancels the namespace's timer with this id. If that is too late, the other parts go on."""
+
+    namespace: str
+    timer: str
+
+
+Part = Append | Check | Trim | Cancel
 
 
 @dataclass(frozen=True, slots=True)
 class PartResult:
-    """`id` and `number` are those of the part's first event, and `version` is the one after it."""
+    """`id` and `number` are those of the part's first event, and `version` is the one after it.
+
+    Timers have `timer`, the first id, and `due`. A Cancel is `cancelled` if the timer never fires.
+    """
 
     id: str | None
     count: int
     number: int | None
     version: int | None
     removed: int
+    timer: str | None = None
+    due: datetime | None = None
+    cancelled: bool | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,15 +100,20 @@ class Committed:
 
 def encode_part(part: Part) -> bytes:
     """Returns one line of JSON."""
-    if not isinstance(part, (Append, Check, Trim)):
-        raise TypeError(f"a part is an Append, a Check or a Trim, not a {type(part).__name__}")
+    if not isinstance(part, (Append, Check, Trim, Cancel)):
+        kind = type(part).__name__
+        raise TypeError(f"a part is an Append, a Check, a Trim or a Cancel, not a {kind}")
     members = ['"namespace":' + to_json(part.namespace)]
     if isinstance(part, Trim):
         bound = {"before": part.before} if part.keep is None else {"keep": part.keep}
         members.append('"trim":' + to_json(bound))
+    elif isinstance(part, Cancel):
+        members.append('"cancel":' + to_json(part.timer))
     elif part.expect is not None:
         members.append('"expect":' + to_json(part.expect))
     if isinstance(part, Append) and part.events:
+        timer = timer_members(part.delay, part.at)
+        members += [f'"{name}":{to_json(value)}' for name, value in timer.items()]
         members.append(f'"events":[{",".join(encode_events(part.events))}]')
     return f"{{{','.join(members)}}}\n".encode()
 
@@ -105,8 +131,16 @@ def _plain_namespaces(body: bytes) -> str:
 
 
 def _result_of(part: dict[str, Any]) -> PartResult:
-    removed = part.get("removed", 0)
-    return PartResult(part["id"], part["count"], part["number"], part["version"], removed)
+    return PartResult(
+        part["id"],
+        part["count"],
+        part["number"],
+        part["version"],
+        part.get("removed", 0),
+        part.get("timer"),
+        due_of(part),
+        part.get("cancelled"),
+    )
 
 
 def _committed_of(answer: dict[str, Any]) -> Committed:

@@ -11,7 +11,7 @@ from typing import Any
 from urllib.parse import quote
 
 from ._cluster import Attempts, Cluster, log
-from ._errors import Denied, LeaseLost, WeirError
+from ._errors import Denied, LeaseLost, WeirError, old_nodes_explained
 from ._events import (
     Attributes,
     Duration,
@@ -38,6 +38,14 @@ DELAY_SECONDS_MAX = 2e6  # with jitter, this stays below the 49 days that a node
 
 def subscription_path(name: str) -> str:
     return "/subscriptions/" + quote(name, safe="")
+
+
+def _shortened(reason: str | None) -> str | None:
+    """A node refuses NUL, and text that is long or not UTF-8."""
+    if not reason:
+        return reason
+    encoded = reason.replace("\0", "?").encode(errors="replace")
+    return encoded[:REASON_BYTES_MAX].decode(errors="ignore")
 
 
 class Backoff:
@@ -67,7 +75,7 @@ class LeasedEvent(Event):
 
 
 class AsyncJob(LeasedEvent):
-    """An event that this worker holds until it calls `ack` or `nack`."""
+    """An event that this worker holds until it calls `ack`, `nack` or `park`."""
 
     __slots__ = ("_worker",)
 
@@ -87,10 +95,13 @@ class AsyncJob(LeasedEvent):
         lease = self._fields["lease"]
         if delay is None:
             delay = self._worker.delay_after(self.attempt)
-        if reason:  # a node refuses NUL, and text that is not UTF-8
-            encoded = reason.replace("\0", "?").encode(errors="replace")
-            reason = encoded[:REASON_BYTES_MAX].decode(errors="ignore")
+        reason = _shortened(reason)
         await self._worker.settle("nack", [lease], reason=reason, delay=duration_text(delay))
+
+    async def park(self, reason: str | None = None) -> None:
+        """Gives up a hopeless job: it is parked with `reason`, whatever attempts it has left."""
+        with old_nodes_explained():
+            await self._worker.settle("park", [self._fields["lease"]], reason=_shortened(reason))
 
     async def reply(
         self,
@@ -200,7 +211,7 @@ class Worker:
         try:
             await self.cluster.call(self._request(verb, leases=leases, **options))
         except LeaseLost:
-            if verb == "ack":  # after a nack, the job was meant to come again anyway
+            if verb == "ack":  # a failed job may come again, and then fails again
                 raise
         finally:
             self._held.difference_update(leases)
