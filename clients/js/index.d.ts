@@ -42,12 +42,24 @@ export interface NewEventOptions extends EventOptions {
   type?: string;
 }
 
-export interface ProduceOptions extends EventOptions, Abortable {
+/** One of these makes a timer of each event. A timer can only expect "any". */
+export interface TimerOptions {
+  /** The event appears after this time. A delay of 0 is a timer too. */
+  delay?: number;
+  /** The event appears at this time, or at once if that has passed. */
+  at?: Date;
+}
+
+export interface AppendOptions extends TimerOptions {
+  expect?: Expect;
+}
+
+export interface ProduceOptions extends EventOptions, TimerOptions, Abortable {
   /** Gives the events numbers, and stores them only if the namespace is at this version. */
   expect?: Expect;
   /** Produces with the same key and namespace are stored once. `true` makes a random key. */
   key?: string | true;
-  /** Waits until this many nodes have the events. Not with `expect` or `key`. */
+  /** Waits until this many nodes have the events. Not with `expect`, `key` or a timer. */
   replicas?: number;
 }
 
@@ -61,6 +73,9 @@ export interface Produced {
   number?: number;
   /** An earlier attempt, or an earlier call with this key, has stored the events. */
   repeated: boolean;
+  /** With `delay` or `at`, the id of the first timer, and unless it is `repeated`, its time. */
+  timer?: string;
+  due?: Date;
   /** Plain events went to a numbered namespace, where loads skip them. */
   mixed?: boolean;
   /** The events are stored, but something may be wrong. */
@@ -81,6 +96,11 @@ export interface PartResult {
   version: number | undefined;
   /** The number of events that a trim has removed. */
   removed: number;
+  /** With `delay` or `at`, the id of the part's first timer, and its time. */
+  timer?: string;
+  due?: Date;
+  /** Of a Cancel: true if the timer never fires, and false if it has fired or is unknown. */
+  cancelled?: boolean;
 }
 
 export interface Committed {
@@ -119,7 +139,14 @@ export interface ReadOptions extends Abortable {
   linearizable?: boolean;
 }
 
-export interface ConsumeOptions extends ReadOptions {
+export interface Selection {
+  /** Only events with all these attributes. A list demands all its values. */
+  attributes?: Attributes;
+  /** Only events that have one of the values of each key, such as `{ type: ["a", "b"] }`. */
+  anyAttributes?: Attributes;
+}
+
+export interface ConsumeOptions extends ReadOptions, Selection {
   /** A cursor, "beginning" (default), "end" or an event's id. */
   start?: string;
   /** Starts at this time, such as a Date or "10m". */
@@ -137,8 +164,6 @@ export interface ConsumeOptions extends ReadOptions {
   before?: string;
   /** Goes on with new events, and tries the nodes for ever. */
   follow?: boolean;
-  /** Reads only events with these attributes. */
-  attributes?: Attributes;
   /** Reads only the children of this event. */
   parent?: string;
   /** "stable" is the same order for every reader on every node. */
@@ -212,10 +237,9 @@ export interface RequestOptions extends Abortable {
   timeout?: number;
 }
 
-export interface SubscribeOptions extends SubscriptionSettings, Abortable {
+export interface SubscribeOptions extends SubscriptionSettings, Selection, Abortable {
   start?: string;
   since?: Date | string;
-  attributes?: Attributes;
   order?: "arrival" | "stable";
   /** Events with the same key go to one worker at a time, such as "namespace". */
   groupKey?: string;
@@ -236,6 +260,13 @@ export interface SubscriptionSettings {
   retryDelay?: number;
   /** The doubling ends at this delay. Default: 300,000, or `retryDelay` if that is longer. */
   retryDelayMax?: number;
+}
+
+export interface SubscriptionChange extends SubscriptionSettings, Abortable {
+  /** While it is true, nothing is delivered. The workers stay connected. */
+  paused?: boolean;
+  /** Limits the deliveries to all workers together, such as "100/1s". "none" removes the limit. */
+  rate?: string;
 }
 
 export interface WorkOptions {
@@ -379,6 +410,7 @@ export interface Subscription {
   patterns: string[];
   names: string[];
   attributes: { key: string; value?: string; valueBase64?: string }[];
+  anyAttributes?: Subscription["attributes"];
   notBefore: Date | undefined;
   order: "arrival" | "stable";
   groupKey: string;
@@ -387,6 +419,8 @@ export interface Subscription {
   ackWaitMs: number;
   retryDelayMs?: number;
   retryDelayMaxMs?: number;
+  paused?: boolean;
+  rate?: string;
   checkpointEvery: number;
   checkpointAfterMs: number;
   queue: number;
@@ -434,6 +468,16 @@ export interface WeirEvent {
   json<T = any>(): T;
 }
 
+/** A waiting timer, with the event that it will store. */
+export interface Timer extends Omit<WeirEvent, "timestamp" | "number" | "cursor"> {
+  readonly due: Date;
+  /** The event will get a number. */
+  readonly numbered: boolean;
+  readonly ttl: number | undefined;
+  /** The data is incomplete. A list has at most 1 KiB of it. */
+  readonly cut: boolean;
+}
+
 export interface Job extends WeirEvent {
   /** 1 for the first delivery. */
   readonly attempt: number;
@@ -443,6 +487,8 @@ export interface Job extends WeirEvent {
   ack(): Promise<void>;
   /** Reports the job as failed. It comes again after `delay`; by default, see `retryDelay`. */
   nack(options?: { reason?: string; delay?: number }): Promise<void>;
+  /** Gives up a hopeless job: it is parked at once, whatever attempts it has left. */
+  park(options?: { reason?: string }): Promise<void>;
   /** Stores one reply, even if the job is delivered twice. It does not acknowledge the job. */
   reply(data?: Data, options?: ReplyOptions): Promise<Produced>;
 }
@@ -467,10 +513,12 @@ export class NewEvent {
 
 /** Events for a namespace, as a part of a transaction. With `expect`, they get numbers. */
 export class Append {
-  constructor(namespace: string, events: Iterable<Data | NewEvent>, options?: { expect?: Expect });
+  constructor(namespace: string, events: Iterable<Data | NewEvent>, options?: AppendOptions);
   readonly namespace: string;
   readonly events: readonly (Data | NewEvent)[];
   readonly expect: Expect | undefined;
+  readonly delay: number | undefined;
+  readonly at: Date | undefined;
 }
 
 /** A condition: the transaction is stored only if the namespace is at this version. */
@@ -488,7 +536,14 @@ export class Trim {
   readonly before: number | undefined;
 }
 
-export type Part = Append | Check | Trim;
+/** Cancels the namespace's timer with this id. If that is too late, the other parts go on. */
+export class Cancel {
+  constructor(namespace: string, timer: string);
+  readonly namespace: string;
+  readonly timer: string;
+}
+
+export type Part = Append | Check | Trim | Cancel;
 
 /** A state that is computed from the numbered events of a namespace. */
 export class Aggregate<State> {
@@ -538,6 +593,15 @@ export class Weir {
    * that concerns one part has its index in `part`.
    */
   transact(parts: readonly Part[], options?: TransactOptions): Promise<Committed>;
+  /** Yields by due time the waiting timers whose namespace matches the pattern, or all. */
+  timers(pattern?: string, options?: ReadOptions): AsyncGenerator<Timer, void>;
+  /** Throws NotFound if no timer with this id is waiting. */
+  timer(id: string, options?: ReadOptions): Promise<Timer>;
+  /**
+   * Resolves to true if the timer never fires, and to false if it has fired or is unknown. After an
+   * error the timer may be cancelled. It is safe to call again.
+   */
+  cancelTimer(id: string, options?: Abortable): Promise<boolean>;
   /**
    * Appends the events that `decide` returns for the namespace's numbered events. If another
    * writer was faster, it calls `decide` again. Resolves to undefined if there is nothing to store.
@@ -621,7 +685,7 @@ export class Weir {
   /** Resolves to a durable subscription with its lag and its consumers. Throws NotFound. */
   subscription(name: string, options?: Abortable): Promise<Subscription>;
   /** Changes the given options. The position, the leases and the jobs' attempts stay. */
-  setSubscription(name: string, options: SubscriptionSettings & Abortable): Promise<Subscription>;
+  setSubscription(name: string, options: SubscriptionChange): Promise<Subscription>;
   /** Moves a durable subscription to a new start. */
   resetSubscription(name: string, options: ResetOptions): Promise<Subscription>;
   /** Yields the tokens by name; with `expired`, also those that have expired. */
@@ -703,6 +767,8 @@ export class ErrorReply extends WeirError {
 }
 /** A blob is incomplete or damaged, or its content changed during `putBlob`. */
 export class BadBlob extends WeirError {}
+/** If the handler of `handle` throws it, the job is parked at once, with its message. */
+export class Park extends Error {}
 
 export interface NodeOptions {
   /** The data directory. Without it, the data is temporary, and a random token protects it. */

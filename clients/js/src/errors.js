@@ -74,6 +74,11 @@ export class Unavailable extends WeirError {
   name = "Unavailable";
 }
 
+/** Handlers throw it, so it is not a WeirError. */
+export class Park extends Error {
+  name = "Park";
+}
+
 export class BadBlob extends WeirError {
   name = "BadBlob";
 }
@@ -153,11 +158,34 @@ const RELEASED_TEXTS = [
   ["unknown parameter '", "unknown_parameter"],
 ];
 
+// Their refusals of timers, and of the newer options of queues.
+const TOO_OLD = /unknown (parameter '(delay|at|attr-any|paused|rate)'|key "(delay|at|cancel)")/;
+
+/** @param {string} cause @param {object} details */
+const tooOld = (cause, details) =>
+  new WeirError(`this node is too old for this call (${cause}): upgrade weir on all nodes`,
+    { ...details, type: "needs_upgrade" });
+
+/**
+ * Throws the error, after telling a path that the node lacks from a missing timer or subscription.
+ * @param {unknown} error @returns {never}
+ */
+export function explainOldNode(error) {
+  if (error instanceof NotFound && error.message.startsWith("there is nothing at this path")) {
+    throw tooOld("unknown path", { status: error.status, cause: error });
+  }
+  throw error;
+}
+
 /**
  * Returns the error for a problem document, or for the error mark of a stream.
  * @param {any} problem @param {number} [status]
  */
 export function errorOfProblem(problem, status) {
+  const unknown = status === 400 && !problem.detail_code && TOO_OLD.exec(problem.detail);
+  if (unknown) {
+    return tooOld(unknown[0], { ...problem, status });
+  }
   const type = problem.type?.replace("urn:weir:", "");
   const fallback = status === undefined || status >= 500 ? Unavailable : WeirError;
   const Class = CLASS_OF_TYPE.get(type) ?? CLASS_OF_STATUS.get(status ?? 0) ?? fallback;

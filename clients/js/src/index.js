@@ -4,8 +4,8 @@ export { Aggregate } from "./aggregate.js";
 export { deriveToken } from "./derive.js";
 export { patternOf } from "./options.js";
 export { NewEvent } from "./produce.js";
-export { Append, Check, Trim } from "./transact.js";
+export { Append, Cancel, Check, Trim } from "./transact.js";
 export {
   BadBlob, BadRequest, Conflict, Denied, ErrorReply, Gone, LeaseLost, NoReply, NotFound,
-  NotReplicated, Unavailable, UnknownOutcome, VersionConflict, WeirError,
+  NotReplicated, Park, Unavailable, UnknownOutcome, VersionConflict, WeirError,
 } from "./errors.js";

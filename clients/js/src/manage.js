@@ -117,8 +117,12 @@ export class Managing {
 
   /** @type {Declared["setSubscription"]} */
   async setSubscription(name, options) {
-    checkOptions(options, `${SETTINGS} signal`);
-    const target = withParameters(subscriptionTarget(name), settingParameters(options));
+    checkOptions(options, `${SETTINGS} paused rate signal`);
+    // As text, because withParameters leaves out false and null.
+    const [paused, rate] = [options.paused, options.rate].map((value) =>
+      (value === undefined ? undefined : String(value)));
+    const parameters = { ...settingParameters(options), paused, rate };
+    const target = withParameters(subscriptionTarget(name), parameters);
     return this.#change("PATCH", target, { signal: options.signal }, "call again");
   }
 

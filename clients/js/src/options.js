@@ -15,7 +15,8 @@ export function checkOptions(options, known) {
   if (typeof options !== "object" || options === null || hasHiddenEntries(options)) {
     throw new TypeError(`the options must be an object, with any of these keys: ${known}`);
   }
-  if (hasHiddenEntries(Reflect.get(options, "attributes"))) {
+  const selections = ["attributes", "anyAttributes"].map((key) => Reflect.get(options, key));
+  if (selections.some(hasHiddenEntries)) {
     throw new TypeError("the attributes must be an object, such as Object.fromEntries(map)");
   }
   const unknown = Object.keys(options).find((key) => !known.split(" ").includes(key));
@@ -52,7 +53,7 @@ export function textList(value, subject) {
 export const duration = (ms) => (ms === undefined ? undefined : `${Math.ceil(ms)}ms`);
 
 /**
- * Returns the values of the parameter `attr`.
+ * Returns the values of the parameter `attr` or `attr-any`.
  * @param {import("../index.js").Attributes} [attributes]
  */
 export const attributeList = (attributes = {}) =>
@@ -63,6 +64,41 @@ export const attributeList = (attributes = {}) =>
     }
     return `${key}=${value}`;
   }));
+
+/**
+ * Returns the parameters that select events by their attributes, and warns of a likely mistake.
+ * @param {import("./nodes.js").Nodes} nodes
+ * @param {import("../index.js").Selection} selection
+ */
+export function selectionParameters(nodes, { attributes = {}, anyAttributes = {} }) {
+  for (const [key, values] of Object.entries(attributes)) {
+    if (new Set([values].flat()).size > 1) {
+      nodes.warnOnce(`an event must have all the given values of the attribute ${key}`,
+        "for any of them, use anyAttributes");
+    }
+  }
+  for (const [key, values] of Object.entries(anyAttributes)) {
+    // The node would not hear of the condition, and deliver all events.
+    if ([values].flat().length === 0) {
+      throw new TypeError(`anyAttributes needs at least one value for "${key}"`);
+    }
+  }
+  return { attr: attributeList(attributes), "attr-any": attributeList(anyAttributes) };
+}
+
+/**
+ * Returns what makes timers of events. A null must not pass, or the events would appear at once.
+ * @param {import("../index.js").TimerOptions} options
+ */
+export function timerMembers({ delay, at }) {
+  if (delay !== undefined && !Number.isFinite(delay)) {
+    throw new TypeError(`delay must be a number of milliseconds, not ${delay}`);
+  }
+  if (at !== undefined && !(at instanceof Date && Number.isFinite(at.getTime()))) {
+    throw new TypeError(`at must be a valid Date, not ${at}`);
+  }
+  return { delay: duration(delay), at: at?.toISOString() };
+}
 
 /**
  * Appends parameters to a target. A list repeats its parameter, and `true` is a flag.

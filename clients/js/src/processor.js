@@ -388,7 +388,10 @@ export class Processor {
     if (part.namespace === this.position || names.has(this.position)) {
       throw new TypeError(`${this.position} is for the position: store the results elsewhere`);
     }
-    names.forEach((name) => this.#refuseLoop(name));
+    // A processor may read its own timeouts.
+    if (part instanceof Append && part.delay === undefined && part.at === undefined) {
+      names.forEach((name) => this.#refuseLoop(name));
+    }
   }
 
   /** @param {string} namespace */

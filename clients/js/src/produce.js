@@ -4,7 +4,7 @@ import { base64OfBytes, bytesOfText } from "./bytes.js";
 import { randomKey } from "./crypto.js";
 import { Conflict, NotReplicated } from "./errors.js";
 import { kindOf, toJson } from "./json.js";
-import { checkOptions, checkText, withParameters } from "./options.js";
+import { checkOptions, checkText, timerMembers, withParameters } from "./options.js";
 
 /** @typedef {import("../index.js").Data} Data */
 /** @typedef {import("../index.js").NewEventOptions} EventOptions */
@@ -32,7 +32,7 @@ function dataMember(data) {
     return `"data":${JSON.stringify(data ?? "")}`;
   }
   if (data instanceof BasePart) {
-    throw new TypeError("an Append, a Check or a Trim is not an event; pass data or a NewEvent");
+    throw new TypeError("a part of a transaction is not an event; pass data or a NewEvent");
   }
   if (data instanceof ArrayBuffer) {
     return `"data_base64":"${base64OfBytes(new Uint8Array(data))}"`;
@@ -67,6 +67,9 @@ function lineStart({ namespace, attributes, parent, ttl }) {
   const json = toJson({ namespace, attributes, parent, ttl_ms: ttl });
   return json === "{}" ? "{" : `${json.slice(0, -1)},`;
 }
+
+/** @param {{due?: string}} json */
+export const dueOf = ({ due }) => (due === undefined ? {} : { due: new Date(due) });
 
 /** @param {unknown} events */
 export function checkBatch(events) {
@@ -110,22 +113,24 @@ function encodeBatch(events, shared) {
  * @returns {Promise<import("../index.js").Produced>}
  */
 export async function produce(nodes, namespace, events, options, isOptional) {
-  checkOptions(options, "attributes parent ttl expect key replicas signal");
+  checkOptions(options, "attributes parent ttl expect key replicas delay at signal");
   checkText(namespace, "the namespace");
   const { expect, replicas, signal } = options;
   const body = encodeBatch(events, options);
-  const given = options.key ?? (expect === undefined ? undefined : true);
+  const timer = timerMembers(options);
+  // Without a key, a retry would conflict with its own events, or set a second timer.
+  const given = options.key ?? (expect !== undefined || timer.delay || timer.at ? true : undefined);
   const key = given === true ? await randomKey() : given;
   // String() lets the node refuse an `expect` of null or false, which would otherwise be left out.
   const version = expect === undefined ? undefined : String(expect);
-  const target = withParameters("/events", { namespace, expect: version, replicas });
+  const target = withParameters("/events", { namespace, expect: version, replicas, ...timer });
   const { status, json } = await nodes.call(target, {
     method: "POST", type: JSON_LINES, body, stores: true, isOptional, key, signal,
   });
   if (json.mixed) {
     nodes.warnOfPlain(namespace);
   }
-  const produced = { count: 1, repeated: false, ...json };
+  const produced = { count: 1, repeated: false, ...json, ...dueOf(json) };
   if (status === 202) {
     const message = `the events are stored, but only on ${json.nodes} of ${replicas} nodes so far`;
     throw new NotReplicated(message, { status, produced });

@@ -7,12 +7,12 @@ import { WeirEvent } from "./event.js";
 import { Exchange } from "./exchange.js";
 import { Retries } from "./nodes.js";
 import {
-  attributeList, checkOptions, duration, namespaceTarget, withParameters,
+  checkOptions, duration, namespaceTarget, selectionParameters, withParameters,
 } from "./options.js";
 
 const HEARTBEAT_MAX = 5000;
-const OPTIONS = "start since last fromNumber latest limit follow attributes parent order " +
-  "until before onGone onRestore onCaughtUp waitFor linearizable signal";
+const OPTIONS = "start since last fromNumber latest limit follow attributes anyAttributes " +
+  "parent order until before onGone onRestore onCaughtUp waitFor linearizable signal";
 
 /**
  * Yields the whole lines of an answer, as many at once as have arrived.
@@ -81,7 +81,8 @@ export class Reader {
     const last = options.follow ? undefined : options.last;
     this.#left = Math.min(options.limit ?? Infinity, last || Infinity);
     this.cursor = options.start?.startsWith("c") ? options.start : undefined;
-    const isFiltered = options.latest || options.attributes || options.parent;
+    const isFiltered = options.latest || options.attributes || options.anyAttributes ||
+      options.parent;
     this.#counts = options.fromNumber !== undefined && !isFiltered;
     const hasStart = options.start || options.since || options.last;
     this.#nextNumber = this.#counts && !hasStart ? options.fromNumber : undefined;
@@ -132,7 +133,7 @@ export class Reader {
       follow,
       heartbeat: follow && duration(Math.min(this.#nodes.patience / 3, HEARTBEAT_MAX)),
       cursors: true,
-      attr: attributeList(options.attributes),
+      ...selectionParameters(this.#nodes, options),
       parent: options.parent,
       order: options.order,
       "on-gone": options.onGone && "continue",

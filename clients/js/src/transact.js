@@ -3,8 +3,8 @@
 import { bytesOfText } from "./bytes.js";
 import { randomKey } from "./crypto.js";
 import { NotFound, WeirError } from "./errors.js";
-import { checkOptions, checkText } from "./options.js";
-import { BasePart, JSON_LINES, checkBatch, encodeEvents } from "./produce.js";
+import { checkOptions, checkText, timerMembers } from "./options.js";
+import { BasePart, JSON_LINES, checkBatch, dueOf, encodeEvents } from "./produce.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
 /** @typedef {import("../index.js").Expect} Expect */
@@ -23,19 +23,22 @@ function checkExpect(expect) {
 export class Append extends BasePart {
   /**
    * @param {string} namespace @param {Iterable<import("../index.js").Data>} events
-   * @param {{expect?: Expect}} [options]
+   * @param {import("../index.js").AppendOptions} [options]
    */
   constructor(namespace, events, options = {}) {
     super();
     checkText(namespace, "the namespace");
     checkBatch(events);
-    checkOptions(options, "expect");
+    checkOptions(options, "expect delay at");
+    timerMembers(options);
     if ("expect" in options) {
       checkExpect(options.expect);
     }
     this.namespace = namespace;
     this.events = [...events];
     this.expect = options.expect;
+    this.delay = options.delay;
+    this.at = options.at;
   }
 }
 
@@ -67,6 +70,17 @@ export class Trim extends BasePart {
   }
 }
 
+export class Cancel extends BasePart {
+  /** @param {string} namespace @param {string} timer */
+  constructor(namespace, timer) {
+    super();
+    checkText(namespace, "the namespace");
+    checkText(timer, "the timer's id");
+    this.namespace = namespace;
+    this.timer = timer;
+  }
+}
+
 /**
  * Returns one line of JSON.
  * @param {Part} part
@@ -76,10 +90,15 @@ export function encodePart(part) {
     const { namespace, keep, before } = part;
     return `${JSON.stringify({ namespace, trim: { keep, before } })}\n`;
   }
-  if (!(part instanceof Append || part instanceof Check)) {
-    throw new TypeError("a part is an Append, a Check or a Trim");
+  if (part instanceof Cancel) {
+    return `${JSON.stringify({ namespace: part.namespace, cancel: part.timer })}\n`;
   }
-  const start = JSON.stringify({ namespace: part.namespace, expect: part.expect }).slice(0, -1);
+  if (!(part instanceof Append || part instanceof Check)) {
+    throw new TypeError("a part is an Append, a Check, a Trim or a Cancel");
+  }
+  const { namespace, expect } = part;
+  const timer = part instanceof Append && timerMembers(part);
+  const start = JSON.stringify({ namespace, expect, ...timer }).slice(0, -1);
   const events = part instanceof Append ? encodeEvents(part.events, {}) : [];
   return events.length > 0 ? `${start},"events":[${events.join(",")}]}\n` : `${start}}\n`;
 }
@@ -101,7 +120,7 @@ function committedOf(json) {
   const first = (/** @type {any} */ { id, number }) =>
     ({ id: id ?? undefined, number: number ?? undefined });
   const parts = (json.parts ?? []).map((/** @type {any} */ part) => ({
-    ...first(part), count: part.count, version: part.version ?? undefined,
+    ...part, ...first(part), ...dueOf(part), version: part.version ?? undefined,
     removed: part.removed ?? 0,
   }));
   return { ...json, ...first(json), parts };

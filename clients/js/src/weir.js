@@ -7,13 +7,14 @@ import { WeirEvent } from "./event.js";
 import { Managing } from "./manage.js";
 import { Nodes, pause } from "./nodes.js";
 import {
-  SETTINGS, attributeList, checkOptions, checkText, checkTimeout, namespaceTarget,
+  SETTINGS, checkOptions, checkText, checkTimeout, namespaceTarget, selectionParameters,
   settingParameters, subscriptionTarget, textList, withParameters,
 } from "./options.js";
 import { unpark } from "./parked.js";
 import { Processor } from "./processor.js";
 import { produce } from "./produce.js";
 import { Reader } from "./reader.js";
+import { cancelTimer, listTimers, showTimer } from "./timers.js";
 import { transact } from "./transact.js";
 import { appendDecided, update } from "./update.js";
 import { handle, work } from "./worker.js";
@@ -47,6 +48,21 @@ export class Weir extends Managing {
   /** @type {Declared["transact"]} */
   transact(parts, options = {}) {
     return transact(this.#nodes, parts, options);
+  }
+
+  /** @type {Declared["timers"]} */
+  timers(pattern, options = {}) {
+    return listTimers(this.#nodes, pattern, options);
+  }
+
+  /** @type {Declared["timer"]} */
+  timer(id, options = {}) {
+    return showTimer(this.#nodes, id, options);
+  }
+
+  /** @type {Declared["cancelTimer"]} */
+  cancelTimer(id, options = {}) {
+    return cancelTimer(this.#nodes, id, options);
   }
 
   /** @type {Declared["update"]} */
@@ -144,12 +160,12 @@ export class Weir extends Managing {
 
   /** @type {Declared["subscribe"]} */
   async subscribe(name, patterns, options = {}) {
-    checkOptions(options, `start since attributes order groupKey ${SETTINGS} signal`);
+    checkOptions(options, `start since attributes anyAttributes order groupKey ${SETTINGS} signal`);
     const { since, order, signal } = options;
     const target = withParameters(subscriptionTarget(name), {
       namespace: textList(patterns, "a pattern"),
       from: options.start,
-      attr: attributeList(options.attributes),
+      ...selectionParameters(this.#nodes, options),
       "group-key": options.groupKey,
       since, order, ...settingParameters(options),
     });

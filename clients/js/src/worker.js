@@ -3,7 +3,7 @@
 
 import { shorten } from "./bytes.js";
 import { randomKey } from "./crypto.js";
-import { LeaseLost, WeirError } from "./errors.js";
+import { LeaseLost, Park, WeirError, explainOldNode } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { pause } from "./nodes.js";
 import { checkOptions, duration, subscriptionTarget } from "./options.js";
@@ -45,6 +45,12 @@ function leaveToExpire(error) {
     throw error;
   }
 }
+
+/**
+ * A node refuses a reason that is long, or contains NUL.
+ * @param {string | undefined} reason
+ */
+const shortReason = (reason) => reason && shorten(reason, REASON_BYTES_MAX).replace(/\0/g, "?");
 
 /** The leases of one batch. */
 class Leases {
@@ -167,11 +173,18 @@ class Job extends WeirEvent {
   /** @type {import("../index.js").Job["nack"]} */
   async nack(options = {}) {
     checkOptions(options, "reason delay");
-    // A node refuses a reason that contains NUL.
-    const reason = options.reason && shorten(options.reason, REASON_BYTES_MAX).replace(/\0/g, "?");
+    const reason = shortReason(options.reason);
     const delay = duration(options.delay ?? this.#backoff(this.attempt));
     this.#isSettled = true;
     await this.#leases.settle("nack", this.#lease, { reason, delay });
+  }
+
+  /** @type {import("../index.js").Job["park"]} */
+  async park(options = {}) {
+    checkOptions(options, "reason");
+    const reason = shortReason(options.reason);
+    this.#isSettled = true;
+    await this.#leases.settle("park", this.#lease, { reason }).catch(explainOldNode);
   }
 
   /** @type {import("../index.js").Job["reply"]} */
@@ -290,10 +303,14 @@ async function runJob(job, handler, { signal, onError = logFailure }) {
     if (!(isStopping && isAbort)) {
       onError(error, job);
     }
-    if (isStopping) {
+    if (error instanceof Park) {
+      const reason = error.message;
+      settle = () => job.park({ reason });
+    } else if (isStopping) {
       return; // the loop gives the job back
+    } else {
+      settle = () => job.nack({ reason: String(error) });
     }
-    settle = () => job.nack({ reason: String(error) });
   }
   if (!job.isSettled) {
     await settle().catch((error) => onError(error, job));
