@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"log/slog"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -118,5 +119,15 @@ func (c *Client) report(ctx context.Context, r remarks, namespaces ...string) {
 		}
 	} else if r.Remark != "" {
 		c.log.DebugContext(ctx, "weir: remark", "text", r.Remark, "namespaces", namespaces)
+	}
+}
+
+// warnOfContradictions logs the names for which a selection demands several values at once.
+func (c *Client) warnOfContradictions(ctx context.Context, all Attributes) {
+	for name, values := range all {
+		if slices.ContainsFunc(values, func(value string) bool { return value != values[0] }) {
+			c.log.WarnContext(ctx, "weir: an event must have all the given values of an attribute; "+
+				"for any of them, use AnyAttributes", "attribute", name)
+		}
 	}
 }

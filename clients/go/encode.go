@@ -14,7 +14,10 @@ import (
 	"unicode/utf8"
 )
 
-const jsonLines = "application/x-ndjson"
+const (
+	jsonLines  = "application/x-ndjson"
+	timeLayout = "2006-01-02T15:04:05.000Z"
+)
 
 // params are the parameters of a query. Zero values are left out.
 type params map[string]any
@@ -33,7 +36,7 @@ func (p params) encode() string {
 			query.Set(name, formatDuration(value))
 		case time.Time:
 			if !value.IsZero() {
-				query.Set(name, value.UTC().Format("2006-01-02T15:04:05.000Z"))
+				query.Set(name, value.UTC().Format(timeLayout))
 			}
 		default:
 			query.Set(name, fmt.Sprint(value))
@@ -77,6 +80,19 @@ func (a Attributes) pairs() ([]string, error) {
 		}
 	}
 	return pairs, nil
+}
+
+// addSelection adds the conditions on attributes to a query.
+func (p params) addSelection(all, anyOf Attributes) (err error) {
+	for name, values := range anyOf {
+		if len(values) == 0 { // the node would not hear of the condition, and deliver all events
+			return invalid(fmt.Sprintf("AnyAttributes needs at least one value for %q", name))
+		}
+	}
+	if p["attr"], err = all.pairs(); err == nil {
+		p["attr-any"], err = anyOf.pairs()
+	}
+	return err
 }
 
 // encodeText returns the JSON value for any bytes; encoding/json would replace invalid UTF-8.

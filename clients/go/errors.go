@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"strings"
 )
 
@@ -16,7 +17,7 @@ var (
 	// ErrDenied means that the token is missing, is invalid, or lacks a right.
 	ErrDenied = errors.New("weir: access denied")
 
-	// ErrNotFound means that the subscription does not exist.
+	// ErrNotFound means that the subscription or timer does not exist.
 	ErrNotFound = errors.New("weir: not found")
 
 	// ErrGone means that events were removed before they were read.
@@ -66,11 +67,15 @@ type APIError struct {
 	versionPassed bool // the namespace is beyond the expected version
 	lostLeases    []string
 	parameter     string // with "unknown_parameter"
+	tooOld        bool   // the status does not tell the cause
 }
 
 func (e *APIError) Error() string { return "weir: " + e.Detail }
 
 func (e *APIError) Unwrap() error {
+	if e.tooOld {
+		return nil
+	}
 	switch e.Type {
 	case "":
 		return nil
@@ -141,6 +146,9 @@ func parseProblem(status int, body []byte) *APIError {
 	}
 	if e.DetailCode == "" {
 		e.findDetailCode()
+		if unknown := unknownToOldNodes.FindString(e.Detail); unknown != "" {
+			e.explainOldNode(unknown)
+		}
 	}
 	if kind == "gone" {
 		e.Detail += ". In Go, set OnGone to go on"
@@ -151,8 +159,8 @@ func parseProblem(status int, body []byte) *APIError {
 	return e
 }
 
-// findDetailCode serves nodes up to 1.1.0, which send no detail code. No other function looks into
-// the text of a node's error.
+// findDetailCode serves nodes up to 1.1.0, which send no detail code. No other file looks into the
+// text of a node's error.
 func (e *APIError) findDetailCode() {
 	name, isUnknown := strings.CutPrefix(e.Detail, "unknown parameter '")
 	switch {
@@ -165,6 +173,23 @@ func (e *APIError) findDetailCode() {
 	case isUnknown:
 		e.DetailCode, e.parameter = "unknown_parameter", strings.TrimSuffix(name, "'")
 	}
+}
+
+// The refusals of nodes up to 1.1.0, which lack timers and the newer options of queues.
+var unknownToOldNodes = regexp.MustCompile(
+	`unknown (parameter '(delay|at|attr-any|paused|rate)'|key "(delay|at|cancel)")`)
+
+func (e *APIError) explainOldNode(cause string) {
+	e.Type, e.tooOld = "needs_upgrade", true
+	e.Detail = "this node is too old for this call (" + cause + "): upgrade weir on all nodes"
+}
+
+// explainUnknownPath tells a path that the node lacks from a missing timer or subscription.
+func explainUnknownPath(err error) error {
+	if e := refusalOf(err); strings.HasPrefix(e.Detail, "there is nothing at this path") {
+		e.explainOldNode("unknown path")
+	}
+	return err
 }
 
 // An UnknownOutcomeError reports a write that may have been stored, or may still be.

@@ -70,10 +70,27 @@ type retryError struct {
 
 func (e *retryError) Unwrap() error { return e.error }
 
-// nackParams describes a handler's failure. A node takes only short UTF-8 without NUL.
-func nackParams(failure error) params {
+// Park wraps the error of a [Handler], so that the job is parked at once with the error's text,
+// whatever attempts it has left. If err is nil, so is the result.
+func Park(err error) error {
+	if err == nil {
+		return nil
+	}
+	return &parkError{err}
+}
+
+type parkError struct{ error }
+
+func (e *parkError) Unwrap() error { return e.error }
+
+// failureParams describes a handler's failure. A node takes only short UTF-8 without NUL.
+func failureParams(failure error) params {
 	reason := strings.ReplaceAll(failure.Error(), "\x00", "?")
-	query := params{"reason": strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")}
+	return params{"reason": strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")}
+}
+
+func nackParams(failure error) params {
+	query := failureParams(failure)
 	var retry *retryError
 	if errors.As(failure, &retry) {
 		query["delay"] = formatDuration(retry.delay)

@@ -18,6 +18,9 @@ type Produced struct {
 	Count    int
 	Cursor   string // as ReadConfig.WaitFor, it lets a read at any node see the events
 	Repeated bool   // an earlier attempt, or a call with the same key, has stored the events
+
+	Timer string    // with WithDelay or WithTime, the ID of the first timer
+	Due   time.Time // of the timers; zero if Repeated
 }
 
 // A ProduceOption configures [Client.Produce], [Client.ProduceBatch] or [Job.Reply].
@@ -29,6 +32,7 @@ type produceOptions struct {
 	attributes  Attributes
 	ttl         time.Duration
 	replicas    int
+	schedule    schedule
 }
 
 // WithKey sets an idempotency key: calls with the same key and namespace are stored once, whatever
@@ -58,8 +62,19 @@ func WithTTL(ttl time.Duration) ProduceOption {
 	return func(o *produceOptions) { o.ttl = ttl }
 }
 
+// WithDelay makes a timer of each event, which appears after this delay, even if that is 0. It
+// needs a majority of the nodes. A timer can only expect [AnyVersion].
+func WithDelay(delay time.Duration) ProduceOption {
+	return func(o *produceOptions) { o.schedule = schedule{delay: formatDuration(delay)} }
+}
+
+// WithTime is like [WithDelay], for a time. If that has passed, the events appear at once.
+func WithTime(t time.Time) ProduceOption {
+	return func(o *produceOptions) { o.schedule = schedule{at: formatDue(t)} }
+}
+
 // WithReplicas waits until this many nodes have the events, or else returns [ErrNotReplicated].
-// It does not go with a key or an expectation.
+// It does not go with a key, an expectation or a timer.
 func WithReplicas(count int) ProduceOption {
 	return func(o *produceOptions) { o.replicas = count }
 }
@@ -74,7 +89,7 @@ func collect(options []ProduceOption) produceOptions {
 
 // Produce stores an event, and returns when it is on disk.
 //
-// With [WithKey] or [WithExpect], it is sent again until a node answers, and is stored once.
+// With a key, an expectation or a timer, it is sent again until a node answers, and is stored once.
 // Otherwise a lost answer is an [ErrUnknownOutcome].
 func (c *Client) Produce(
 	ctx context.Context, namespace string, data []byte, options ...ProduceOption,
@@ -106,8 +121,8 @@ func (c *Client) store(
 		return Produced{}, err
 	}
 	r.method, r.path, r.key = http.MethodPost, "/events", o.key
-	if r.key == "" && o.expect != "" {
-		r.key = randomKey() // otherwise a repeat would conflict with its own events
+	if r.key == "" && (o.expect != "" || o.schedule != schedule{}) {
+		r.key = randomKey() // otherwise a repeat would conflict, or set a second timer
 	}
 	r.query = params{
 		"namespace": namespace,
@@ -116,6 +131,8 @@ func (c *Client) store(
 		"expect":    string(o.expect),
 		"ttl":       o.ttl,
 		"replicas":  o.replicas,
+		"delay":     o.schedule.delay,
+		"at":        o.schedule.at,
 	}
 	call := c.newCall(c.timeout)
 	if o.replicas > 0 {

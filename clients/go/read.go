@@ -24,10 +24,12 @@ const (
 // Its functions are called between the events, in the goroutine of the loop.
 type ReadConfig struct {
 	Patterns   []string   // such as "/orders/**"; for an exact name, see QuotePattern
-	Attributes Attributes // only events with these attributes
+	Attributes Attributes // only events with all these attributes and values
 	Parent     string     // only events with this parent
 	Latest     bool       // only the last event of each namespace
 	Stable     bool       // in the order that is the same on every node
+
+	AnyAttributes Attributes // only events with one of the values of each name
 
 	From       string    // start at a cursor, an event's ID, Beginning or End
 	Since      time.Time // start at a time
@@ -82,6 +84,7 @@ type reader struct {
 
 func (r *reader) run(ctx context.Context) error {
 	config := &r.config
+	r.call.client.warnOfContradictions(ctx, config.Attributes)
 	if config.Follow {
 		r.call.timeout = forever
 		r.call.wait = max(r.call.silence/2, 100*time.Millisecond) // between heartbeats
@@ -121,7 +124,8 @@ func (r *reader) run(ctx context.Context) error {
 
 func (r *reader) seesEveryNumber() bool {
 	c := &r.config
-	return c.FromNumber > 0 && !c.Latest && len(c.Attributes) == 0 && c.Parent == ""
+	hasConditions := len(c.Attributes)+len(c.AnyAttributes) > 0 || c.Parent != ""
+	return c.FromNumber > 0 && !c.Latest && !hasConditions
 }
 
 func (r *reader) atLimit() bool {
@@ -144,7 +148,7 @@ func (r *reader) connect(ctx context.Context) (opened *exchange, err error) {
 		"heartbeat":    r.call.wait,
 		"cursors":      true,
 	}
-	if query["attr"], err = c.Attributes.pairs(); err != nil {
+	if err := query.addSelection(c.Attributes, c.AnyAttributes); err != nil {
 		return nil, err
 	}
 	if c.Stable {

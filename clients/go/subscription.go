@@ -11,7 +11,7 @@ import (
 
 // These values of [Delivery] turn a setting off, because zero leaves it unset.
 const (
-	Unlimited               = -1 // for Attempts
+	Unlimited               = -1 // for Attempts, and for Client.LimitRate
 	NoDelay   time.Duration = -1 // for RetryDelay
 )
 
@@ -46,8 +46,10 @@ func (d Delivery) params() params {
 type SubscriptionConfig struct {
 	Name       string
 	Patterns   []string
-	Attributes Attributes // only events with these attributes
+	Attributes Attributes // only events with all these attributes and values
 	Stable     bool       // in the order that is the same on every node
+
+	AnyAttributes Attributes // only events with one of the values of each name
 
 	From  string    // start at a cursor, an event's ID, Beginning or End
 	Since time.Time // start at a time
@@ -68,25 +70,28 @@ func subscriptionPath(name string) string {
 //
 // While a node runs weir 1.0.0, RetryDelay must be [NoDelay].
 func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error {
-	attributes, err := config.Attributes.pairs()
-	if err != nil {
+	query := config.Delivery.params()
+	if err := query.addSelection(config.Attributes, config.AnyAttributes); err != nil {
 		return err
 	}
-	query := config.Delivery.params()
+	c.warnOfContradictions(ctx, config.Attributes)
 	switch config.Delivery.RetryDelay {
 	case 0:
 		query["retry-delay"] = time.Second
 	case NoDelay:
 		delete(query, "retry-delay") // it is the nodes' default, and older nodes refuse the name
 	}
-	query["namespace"], query["attr"] = config.Patterns, attributes
+	query["namespace"] = config.Patterns
 	query["from"], query["since"] = config.From, config.Since
 	query["group-key"] = config.GroupKey
 	if config.Stable {
 		query["order"] = "stable"
 	}
 	r := request{method: http.MethodPut, path: subscriptionPath(config.Name), query: query}
-	err = c.newCall(c.timeout).do(ctx, r, &struct{}{})
+	err := c.newCall(c.timeout).do(ctx, r, &struct{}{})
+	if len(config.AnyAttributes) > 0 {
+		return err // only an upgrade helps with an old node
+	}
 	refusal := refusalOf(err)
 	if strings.HasPrefix(refusal.parameter, "retry-delay") ||
 		(refusal.Type == "needs_upgrade" && config.Delivery.RetryDelay != NoDelay) {
@@ -99,7 +104,46 @@ func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error
 // UpdateSubscription changes the settings that are not zero. The position, the leases and the
 // counts of attempts stay. After any error, it is safe to repeat.
 func (c *Client) UpdateSubscription(ctx context.Context, name string, change Delivery) error {
-	r := request{method: http.MethodPatch, path: subscriptionPath(name), query: change.params()}
+	return c.patchSubscription(ctx, name, change.params())
+}
+
+// PauseSubscription stops the deliveries. The workers stay connected, and finish their jobs.
+func (c *Client) PauseSubscription(ctx context.Context, name string) error {
+	return c.patchSubscription(ctx, name, params{"paused": "true"})
+}
+
+// ResumeSubscription ends a pause.
+func (c *Client) ResumeSubscription(ctx context.Context, name string) error {
+	return c.patchSubscription(ctx, name, params{"paused": "false"})
+}
+
+// LimitRate delivers at most this many jobs in each period, to all workers together and evenly
+// spaced. [Unlimited] removes the limit.
+func (c *Client) LimitRate(ctx context.Context, name string, jobs int, period time.Duration) error {
+	rate := fmt.Sprintf("%d/%s", jobs, formatDuration(period))
+	if jobs == Unlimited {
+		rate = "none"
+	}
+	return c.patchSubscription(ctx, name, params{"rate": rate})
+}
+
+// SubscriptionState describes a durable subscription.
+type SubscriptionState struct {
+	Cursor string // the position up to which all jobs are finished
+	Paused bool
+	Rate   string // the limit, such as "100/1s"; empty if there is none
+}
+
+// Subscription returns the state of a durable subscription, or [ErrNotFound].
+func (c *Client) Subscription(ctx context.Context, name string) (SubscriptionState, error) {
+	var state SubscriptionState
+	r := request{method: http.MethodGet, path: subscriptionPath(name)}
+	err := c.newCall(c.timeout).do(ctx, r, &state)
+	return state, err
+}
+
+func (c *Client) patchSubscription(ctx context.Context, name string, query params) error {
+	r := request{method: http.MethodPatch, path: subscriptionPath(name), query: query}
 	err := c.newCall(c.timeout).do(ctx, r, &struct{}{})
 	switch refusalOf(err).Status {
 	case http.StatusMethodNotAllowed, http.StatusNotImplemented:

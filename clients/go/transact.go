@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"strconv"
+	"time"
 )
 
 // A Transaction has parts in any namespaces, which are stored together or not at all.
@@ -16,12 +17,14 @@ type Transaction struct {
 	Key string
 }
 
-// A Part of a transaction is made by [Append], [Check], [TrimKeep] or [TrimBefore].
+// A Part of a transaction is made by [Append], [Check], [TrimKeep], [TrimBefore] or [Cancel].
 type Part struct {
 	namespace string
 	expect    Expectation
 	events    []NewEvent
 	trim      map[string]uint64
+	schedule  schedule
+	cancel    *string
 }
 
 // Append stores events. If expect is "", they get no numbers.
@@ -44,6 +47,23 @@ func TrimBefore(namespace string, number uint64) Part {
 	return Part{namespace: namespace, trim: map[string]uint64{"before": number}}
 }
 
+// Cancel cancels the namespace's timer with this ID. If that is too late, the other parts go on.
+func Cancel(namespace, timer string) Part {
+	return Part{namespace: namespace, cancel: &timer}
+}
+
+// After returns a copy of an [Append] whose events are timers, as with [WithDelay].
+func (p Part) After(delay time.Duration) Part {
+	p.schedule = schedule{delay: formatDuration(delay)}
+	return p
+}
+
+// At returns a copy of an [Append] whose events are timers, as with [WithTime].
+func (p Part) At(t time.Time) Part {
+	p.schedule = schedule{at: formatDue(t)}
+	return p
+}
+
 func (p Part) appendLine(b []byte) ([]byte, error) {
 	namespace, err := json.Marshal(encodeText(p.namespace))
 	if err != nil {
@@ -57,6 +77,14 @@ func (p Part) appendLine(b []byte) ([]byte, error) {
 	}
 	if p.trim != nil {
 		b = appendMember(b, "trim", p.trim)
+	}
+	if p.cancel != nil {
+		b = appendMember(b, "cancel", p.cancel)
+	}
+	if p.schedule.delay != "" {
+		b = appendMember(b, "delay", p.schedule.delay)
+	} else if p.schedule.at != "" {
+		b = appendMember(b, "at", p.schedule.at)
 	}
 	if len(p.events) > 0 {
 		if b, err = appendEvents(append(b, `,"events":[`...), p.events, nil, ','); err != nil {
@@ -83,6 +111,10 @@ type PartResult struct {
 	Count   int
 	Version uint64 // with an Expectation, the version after the part
 	Removed uint64 // the count of trimmed events
+
+	Timer     string    // with After or At, the ID of the first timer
+	Due       time.Time // of the timers
+	Cancelled bool      // of a Cancel: the timer never fires
 }
 
 // Transact stores all parts or none. It needs a majority of the nodes. If one part is at fault,

@@ -29,6 +29,7 @@ type WorkConfig struct {
 
 // A Handler does a job. If it returns nil, the job is acknowledged. Otherwise the job comes again
 // after a delay (see [RetryAfter]), or is parked with the error's text after its last attempt.
+// To park it at once, see [Park].
 //
 // ctx is canceled when the worker stops, or with the cause [ErrLeaseLost].
 type Handler func(ctx context.Context, job *Job) error
@@ -159,6 +160,9 @@ func (w *worker) run(ctx context.Context, job *Job) (err error) {
 		switch {
 		case failure == nil:
 			err = w.settle(ctx, "ack", nil, job)
+		case errors.As(failure, new(*parkError)):
+			w.warn(ctx, "job given up", "id", job.ID, "error", failure)
+			err = explainUnknownPath(w.settle(ctx, "park", failureParams(failure), job))
 		case errors.Is(failure, ctx.Err()) || errors.Is(failure, context.Cause(ctx)):
 			// The stop has interrupted the job, so it goes back with the rest of the batch.
 		default:

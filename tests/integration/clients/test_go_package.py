@@ -16,7 +16,7 @@ PACKAGE = pathlib.Path(ROOT, "clients", "go")
 README = PACKAGE / "README.md"
 
 PROGRAM = """package main
-import ("context"; "errors"; "fmt"; "os"; "os/signal"; "syscall")
+import ("context"; "errors"; "fmt"; "os"; "os/signal"; "syscall"; "time")
 %s
 func run(ctx context.Context) error {
 %s

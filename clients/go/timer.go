@@ -1,0 +1,100 @@
+package weir
+
+import (
+	"context"
+	"iter"
+	"net/http"
+	"net/url"
+	"time"
+)
+
+const pageTimers = 1000
+
+// A Timer is an event that waits for its time. See [WithDelay] and [WithTime].
+type Timer struct {
+	ID         string
+	Namespace  string
+	Due        time.Time
+	Numbered   bool          // the event will get a number
+	TTL        time.Duration // of the event, from its firing; 0 if it stays
+	Parent     string
+	Attributes Attributes
+	Data       []byte
+	Cut        bool // Data is incomplete; a list has at most 1 KiB of it
+}
+
+type wireTimer struct {
+	wireEvent
+	Due           time.Time
+	Numbered, Cut bool
+	TTLMillis     int64 `json:"ttl_ms"`
+}
+
+func (w *wireTimer) timer() Timer {
+	e := w.event()
+	return Timer{
+		ID: e.ID, Namespace: e.Namespace, Parent: e.Parent, Attributes: e.Attributes, Data: e.Data,
+		Due: w.Due, Numbered: w.Numbered, Cut: w.Cut,
+		TTL: time.Duration(w.TTLMillis) * time.Millisecond,
+	}
+}
+
+// A schedule makes timers of events. It holds texts, so that a delay of 0 differs from none.
+type schedule struct{ delay, at string }
+
+// formatDue rounds up, so that no timer fires early.
+func formatDue(t time.Time) string {
+	return t.Add(time.Millisecond - 1).UTC().Format(timeLayout)
+}
+
+// TimersConfig selects timers. The zero value selects all that the token may read.
+type TimersConfig struct {
+	Pattern string // such as "/orders/**"
+	WaitFor string // first wait until the node has all that this cursor covers
+}
+
+// Timers returns an iterator over the waiting timers, by due time. An error is the last item.
+func (c *Client) Timers(ctx context.Context, config TimersConfig) iter.Seq2[Timer, error] {
+	return func(yield func(Timer, error) bool) {
+		query := params{"namespace": config.Pattern, "wait-for": config.WaitFor, "limit": pageTimers}
+		for query["from"] != "" {
+			var page struct {
+				Timers []wireTimer
+				Next   string
+			}
+			r := request{method: http.MethodGet, path: "/timers", query: query}
+			if err := c.newCall(c.timeout).do(ctx, r, &page); err != nil {
+				yield(Timer{}, explainUnknownPath(err))
+				return
+			}
+			for _, row := range page.Timers {
+				if !yield(row.timer(), nil) {
+					return
+				}
+			}
+			query["from"] = page.Next
+		}
+	}
+}
+
+// Timer returns the waiting timer with this ID, or [ErrNotFound].
+func (c *Client) Timer(ctx context.Context, id string) (Timer, error) {
+	var row wireTimer
+	if err := c.callTimer(ctx, http.MethodGet, id, &row); err != nil {
+		return Timer{}, err
+	}
+	return row.timer(), nil
+}
+
+// CancelTimer returns true if the timer never fires, and false if it has fired or is unknown.
+// After an error the timer may be cancelled. It is safe to call again.
+func (c *Client) CancelTimer(ctx context.Context, id string) (bool, error) {
+	var answer struct{ Cancelled bool }
+	err := c.callTimer(ctx, http.MethodDelete, id, &receipt{&answer})
+	return answer.Cancelled, err
+}
+
+func (c *Client) callTimer(ctx context.Context, method, id string, result any) error {
+	r := request{method: method, path: "/timers/" + url.PathEscape(id)}
+	return explainUnknownPath(c.newCall(c.timeout).do(ctx, r, result))
+}
