@@ -1,6 +1,7 @@
 package weir.client;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Optional;
@@ -29,9 +30,25 @@ public record Committed(
    * @param count the number of events that it has stored
    * @param version the version after the part, if it had an {@link Expect}
    * @param removed the number of events that it has trimmed
+   * @param timer the id of its first timer, if it had a delay or a time
+   * @param due the time of its timers
+   * @param cancelled whether it is a cancel whose timer never fires
    */
   public record PartResult(
-      Optional<String> id, OptionalLong number, long count, OptionalLong version, long removed) {}
+      Optional<String> id,
+      OptionalLong number,
+      long count,
+      OptionalLong version,
+      long removed,
+      Optional<String> timer,
+      Optional<Instant> due,
+      boolean cancelled) {
+    /** Makes a result without a timer. */
+    public PartResult(
+        Optional<String> id, OptionalLong number, long count, OptionalLong version, long removed) {
+      this(id, number, count, version, removed, Optional.empty(), Optional.empty(), false);
+    }
+  }
 
   static Committed of(JsonNode answer) {
     var parts = new ArrayList<PartResult>();
@@ -42,7 +59,10 @@ public record Committed(
               Json.optionalLong(part, "number"),
               part.path("count").asLong(),
               Json.optionalLong(part, "version"),
-              part.path("removed").asLong()));
+              part.path("removed").asLong(),
+              Json.optionalText(part, "timer"),
+              Json.optionalTime(part, "due"),
+              part.path("cancelled").asBoolean()));
     }
     return new Committed(
         Json.optionalText(answer, "id"),

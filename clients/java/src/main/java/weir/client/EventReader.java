@@ -46,7 +46,9 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
     this.options = options;
     query = options.query.with("cursors", true);
     left = query.number("limit", Long.MAX_VALUE);
-    resumesByNumber = query.hasAny("from-number") && !query.hasAny("latest", "attr", "parent");
+    query.findContradiction().ifPresent(cluster::warnOnce);
+    resumesByNumber =
+        query.hasAny("from-number") && !query.hasAny("latest", "attr", "attr-any", "parent");
     if (query.values().get("from") instanceof String start && start.startsWith("c")) {
       cursor = start;
     }

@@ -7,7 +7,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.UUID;
 
-/** An event that a worker holds while its handler runs. Only its first ack or nack counts. */
+/** An event that a worker holds while its handler runs. Only its first verdict counts. */
 public final class Job {
   private static final int REASON_BYTES_MAX = 200;
 
@@ -53,12 +53,21 @@ public final class Job {
 
   /** Fails the job. It comes again after the subscription's delay, or is parked with the reason. */
   public void nack(String reason) {
-    fail(reason, Parameters.NONE);
+    fail("nack", reason, Parameters.NONE);
   }
 
   /** Fails the job, with a delay of its own. Zero means at once. */
   public void nack(String reason, Duration delay) {
-    fail(reason, Parameters.NONE.with("delay", delay));
+    fail("nack", reason, Parameters.NONE.with("delay", delay));
+  }
+
+  /** Gives up a hopeless job: it is parked with the reason, whatever attempts it has left. */
+  public void park(String reason) {
+    try {
+      fail("park", reason, Parameters.NONE);
+    } catch (NotFoundException e) {
+      throw ErrorTexts.explainUnknownPath(e);
+    }
   }
 
   /**
@@ -107,11 +116,11 @@ public final class Job {
     return new String(bytes, 0, end, UTF_8);
   }
 
-  private void fail(String reason, Parameters options) {
+  private void fail(String verb, String reason, Parameters options) {
     try {
-      settle("nack", options.with("reason", shorten(reason)));
+      settle(verb, options.with("reason", shorten(reason)));
     } catch (LeaseLostException ignored) {
-      // The job was meant to come again anyway.
+      // A failed job may come again, and then fails again.
     }
   }
 

@@ -11,6 +11,7 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
 import java.io.UncheckedIOException;
+import java.time.Instant;
 import java.util.Base64;
 import java.util.List;
 import java.util.Optional;
@@ -78,6 +79,10 @@ final class Json {
 
   static Optional<String> optionalText(JsonNode object, String field) {
     return Optional.ofNullable(object.path(field).textValue());
+  }
+
+  static Optional<Instant> optionalTime(JsonNode object, String field) {
+    return optionalText(object, field).map(Instant::parse);
   }
 
   static OptionalLong optionalLong(JsonNode object, String field) {

@@ -5,16 +5,21 @@ import static java.util.Objects.requireNonNull;
 
 import java.net.URLEncoder;
 import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.StringJoiner;
 
 /** The immutable parameters of a request, for its query or its body. */
 record Parameters(Map<String, Object> values) {
   static final Parameters NONE = new Parameters(Map.of());
+  private static final long NANOS_BELOW_MILLI = 999_999;
 
   /** Returns a copy with this parameter. A list repeats it, and {@code true} is a flag. */
   Parameters with(String name, Object value) {
@@ -25,13 +30,53 @@ record Parameters(Map<String, Object> values) {
     return new Parameters(copy);
   }
 
+  /** Makes timers of the events. Both forms round up, so that no timer fires early. */
+  Parameters withDelay(Duration delay) {
+    return without("at").with("delay", delay.plusNanos(NANOS_BELOW_MILLI));
+  }
+
+  Parameters withTime(Instant time) {
+    Instant due = time.plusNanos(NANOS_BELOW_MILLI).truncatedTo(ChronoUnit.MILLIS);
+    return without("delay").with("at", due.toString());
+  }
+
   Parameters withAttribute(String key, String value) {
+    return withCondition("attr", key, value);
+  }
+
+  Parameters withAnyAttribute(String key, String... values) {
+    if (values.length == 0) { // the node would not hear of the condition, and deliver all events
+      throw new IllegalArgumentException("anyAttribute needs at least one value for " + key);
+    }
+    Parameters all = this;
+    for (String value : values) {
+      all = all.withCondition("attr-any", key, value);
+    }
+    return all;
+  }
+
+  /** Returns a warning if the selection demands several values of one attribute at once. */
+  Optional<String> findContradiction() {
+    var first = new HashMap<String, Object>();
+    for (Object condition : (List<?>) values.getOrDefault("attr", List.of())) {
+      String key = condition.toString().split("=", 2)[0];
+      if (!first.computeIfAbsent(key, absent -> condition).equals(condition)) {
+        return Optional.of(
+            "an event must have all the given values of the attribute "
+                + key
+                + ": for any of them, use anyAttribute");
+      }
+    }
+    return Optional.empty();
+  }
+
+  private Parameters withCondition(String name, String key, String value) {
     if (key.contains("=")) {
       throw new IllegalArgumentException("the key of an attribute must not contain '='");
     }
-    var all = new ArrayList<Object>((List<?>) values.getOrDefault("attr", List.of()));
+    var all = new ArrayList<Object>((List<?>) values.getOrDefault(name, List.of()));
     all.add(key + "=" + requireNonNull(value));
-    return with("attr", all);
+    return with(name, all);
   }
 
   Parameters without(String... names) {

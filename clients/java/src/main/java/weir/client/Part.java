@@ -2,6 +2,8 @@ package weir.client;
 
 import com.fasterxml.jackson.core.JsonGenerator;
 import java.io.IOException;
+import java.time.Duration;
+import java.time.Instant;
 import java.util.List;
 import java.util.Map;
 
@@ -38,6 +40,21 @@ public final class Part {
   /** Removes the events below this number. */
   public static Part trimBefore(String namespace, long number) {
     return new Part(in(namespace).with("trim", Map.of("before", number)), List.of());
+  }
+
+  /** Cancels the namespace's timer with this id. If that is too late, the other parts go on. */
+  public static Part cancel(String namespace, String timer) {
+    return new Part(in(namespace).with("cancel", timer), List.of());
+  }
+
+  /** Returns a copy of an append whose events are timers, as with {@link ProduceOptions#delay}. */
+  public Part delay(Duration delay) {
+    return new Part(fields.withDelay(delay), events);
+  }
+
+  /** Returns a copy of an append whose events are timers, as with {@link ProduceOptions#at}. */
+  public Part at(Instant time) {
+    return new Part(fields.withTime(time), events);
   }
 
   private static Parameters in(String namespace) {

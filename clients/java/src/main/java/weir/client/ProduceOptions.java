@@ -2,6 +2,9 @@ package weir.client;
 
 import static java.util.Objects.requireNonNull;
 
+import java.time.Duration;
+import java.time.Instant;
+
 /** The options of a produce. They are immutable: each method returns a changed copy. */
 public final class ProduceOptions {
   final Parameters query;
@@ -25,6 +28,19 @@ public final class ProduceOptions {
   /** Numbers the events, and stores them only if the namespace has this version. */
   public ProduceOptions expect(Expect expect) {
     return new ProduceOptions(query.with("expect", expect), key);
+  }
+
+  /**
+   * Makes a timer of each event, which appears after this delay, even if that is zero. A timer
+   * needs a majority of the nodes, and can only expect {@link Expect#ANY}.
+   */
+  public ProduceOptions delay(Duration delay) {
+    return new ProduceOptions(query.withDelay(delay), key);
+  }
+
+  /** Like {@link #delay}, for a time. If that has passed, the events appear at once. */
+  public ProduceOptions at(Instant time) {
+    return new ProduceOptions(query.withTime(time), key);
   }
 
   /** Waits until this many nodes have the events, or throws {@link NotReplicatedException}. */

@@ -1,6 +1,8 @@
 package weir.client;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Instant;
+import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
@@ -11,15 +13,30 @@ import java.util.OptionalLong;
  * @param count the number of events
  * @param number the number of the first event, if the produce had an {@link Expect}
  * @param repeated whether an earlier attempt or call with the same key has stored the events
+ * @param timer the id of the first timer, if the produce had a delay or a time
+ * @param due the time of the timers; empty if the produce is repeated
  */
 public record Produced(
-    String id, String cursor, long count, OptionalLong number, boolean repeated) {
+    String id,
+    String cursor,
+    long count,
+    OptionalLong number,
+    boolean repeated,
+    Optional<String> timer,
+    Optional<Instant> due) {
+  /** Makes a result without a timer. */
+  public Produced(String id, String cursor, long count, OptionalLong number, boolean repeated) {
+    this(id, cursor, count, number, repeated, Optional.empty(), Optional.empty());
+  }
+
   static Produced of(JsonNode answer) {
     return new Produced(
         answer.path("id").asText(),
         answer.path("cursor").asText(),
         answer.path("count").asLong(1),
         Json.optionalLong(answer, "number"),
-        answer.path("repeated").asBoolean());
+        answer.path("repeated").asBoolean(),
+        Json.optionalText(answer, "timer"),
+        Json.optionalTime(answer, "due"));
   }
 }

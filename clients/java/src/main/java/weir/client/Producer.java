@@ -23,8 +23,9 @@ final class Producer {
     if (events.isEmpty()) {
       throw new IllegalArgumentException("a batch needs at least one event");
     }
-    // Without a key, a retry would conflict with its own events.
-    String key = options.query.hasAny("expect") ? orRandom(options.key) : options.key;
+    // Without a key, a retry would conflict with its own events, or set a second timer.
+    boolean needsKey = options.query.hasAny("expect", "delay", "at");
+    String key = needsKey ? orRandom(options.key) : options.key;
     long replicas = options.query.number("replicas", 0);
     ObjectNode answer =
         attempts(replicas > 0 ? REPLICAS_MILLIS : 0)
@@ -48,7 +49,7 @@ final class Producer {
   }
 
   Committed transact(List<Part> parts, String key) {
-    // Trims alone cannot have a key, so they are sent once. Checks alone are safe to repeat.
+    // Trims alone cannot have a key, so they are sent once. Checks and cancels can be repeated.
     boolean hasEvents = parts.stream().anyMatch(Part::hasEvents);
     boolean writes = hasEvents || parts.stream().anyMatch(Part::isTrim);
     Request request =

@@ -64,6 +64,11 @@ public final class ReadOptions {
     return new ReadOptions(query.withAttribute(key, value), onGone, onCaughtUp);
   }
 
+  /** Selects the events whose attribute has one of these values. */
+  public ReadOptions anyAttribute(String key, String... values) {
+    return new ReadOptions(query.withAnyAttribute(key, values), onGone, onCaughtUp);
+  }
+
   /** Selects the children of this event. */
   public ReadOptions parent(String id) {
     return with("parent", id);

@@ -29,6 +29,11 @@ public final class SubscriptionOptions {
     return new SubscriptionOptions(body.withAttribute(key, value));
   }
 
+  /** Selects the events whose attribute has one of these values. */
+  public SubscriptionOptions anyAttribute(String key, String... values) {
+    return new SubscriptionOptions(body.withAnyAttribute(key, values));
+  }
+
   /**
    * Gives events with equal keys to one worker at a time. The key is {@code none}, {@code
    * namespace}, a number of its components, or {@code attribute:NAME}.

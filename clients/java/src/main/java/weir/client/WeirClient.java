@@ -7,6 +7,7 @@ import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CancellationException;
 import java.util.function.Function;
+import java.util.stream.Stream;
 
 /**
  * A client for the nodes of one cluster. Make one, and share it between threads.
@@ -20,10 +21,12 @@ public final class WeirClient implements AutoCloseable {
 
   private final Cluster cluster;
   private final Producer producer;
+  private final Timers timers;
 
   WeirClient(Cluster cluster) {
     this.cluster = cluster;
     producer = new Producer(cluster);
+    timers = new Timers(cluster);
   }
 
   /** Returns a builder for the nodes at these URLs, such as {@code http://localhost:3000}. */
@@ -52,8 +55,8 @@ public final class WeirClient implements AutoCloseable {
   }
 
   /**
-   * Stores all events or none. With a key or an expected version, they are sent again until a node
-   * answers, and are stored once.
+   * Stores all events or none. With a key, an expected version or a timer, they are sent again
+   * until a node answers, and are stored once.
    *
    * @throws VersionConflictException if the namespace has another version
    * @throws UnavailableException if no node has taken the events
@@ -90,6 +93,33 @@ public final class WeirClient implements AutoCloseable {
     return producer.transact(parts, requireNonNull(key));
   }
 
+  /** Returns a lazy stream of the waiting timers whose namespace matches, by due time. */
+  public Stream<WaitingTimer> timers(String pattern) {
+    return timers.list(Parameters.NONE.with("namespace", pattern));
+  }
+
+  /** Like {@link #timers(String)}, once the node has all that this cursor covers. */
+  public Stream<WaitingTimer> timers(String pattern, String waitFor) {
+    return timers.list(Parameters.NONE.with("namespace", pattern).with("wait-for", waitFor));
+  }
+
+  /**
+   * Returns the waiting timer with this id.
+   *
+   * @throws NotFoundException if it has fired, was cancelled, or is unknown
+   */
+  public WaitingTimer timer(String id) {
+    return timers.show(id);
+  }
+
+  /**
+   * Returns true if the timer never fires, and false if it has fired or is unknown. After an
+   * exception the timer may be cancelled. It is safe to call again.
+   */
+  public boolean cancelTimer(String id) {
+    return timers.cancel(id);
+  }
+
   /** Reads the stored events of the namespaces that match a pattern. */
   public EventReader read(String... patterns) {
     return read(ReadOptions.matching(patterns));
@@ -110,6 +140,7 @@ public final class WeirClient implements AutoCloseable {
    */
   public void subscribe(String name, SubscriptionOptions options) {
     Parameters body = options.body;
+    body.findContradiction().ifPresent(cluster::warnOnce);
     if (!body.hasAny("retry_delay")) {
       body = body.with("retry_delay", RETRY_DELAY);
     } else if (body.values().get("retry_delay").equals("0ms")) {
@@ -119,7 +150,8 @@ public final class WeirClient implements AutoCloseable {
       cluster.call(Request.toSubscription("PUT", name, "", body));
     } catch (WeirException e) {
       boolean isUnknown = e.problem.path("parameter").asText().startsWith("retry-delay");
-      if (body.hasAny("retry_delay") && (isUnknown || e.type().equals("needs_upgrade"))) {
+      boolean mayBeDelay = body.hasAny("retry_delay") && !body.hasAny("attr-any");
+      if (mayBeDelay && (isUnknown || e.type().equals("needs_upgrade"))) {
         throw e.withRemedy("upgrade weir on all nodes, or set retryDelay(Duration.ZERO)");
       }
       throw e;
@@ -128,8 +160,38 @@ public final class WeirClient implements AutoCloseable {
 
   /** Changes the given options of a subscription. Its position, leases and attempts stay. */
   public void changeSubscription(String name, DeliveryOptions changes) {
+    patchSubscription(name, changes.body);
+  }
+
+  /** Stops the deliveries of a subscription. Its workers stay connected, and finish their jobs. */
+  public void pauseSubscription(String name) {
+    patchSubscription(name, Parameters.NONE.with("paused", "true"));
+  }
+
+  /** Ends a pause. */
+  public void resumeSubscription(String name) {
+    patchSubscription(name, Parameters.NONE.with("paused", "false"));
+  }
+
+  /** Delivers at most so many jobs in each period, to all workers together and evenly spaced. */
+  public void limitRate(String name, int jobs, Duration period) {
+    patchSubscription(name, Parameters.NONE.with("rate", jobs + "/" + period.toMillis() + "ms"));
+  }
+
+  /** Removes the limit that {@link #limitRate} has set. */
+  public void removeRateLimit(String name) {
+    patchSubscription(name, Parameters.NONE.with("rate", "none"));
+  }
+
+  /** Returns the state of a durable subscription, or throws {@link NotFoundException}. */
+  public SubscriptionState subscription(String name) {
+    return new SubscriptionState(
+        cluster.call(Request.get("/subscriptions/" + Parameters.escape(name))));
+  }
+
+  private void patchSubscription(String name, Parameters changes) {
     try {
-      cluster.call(Request.toSubscription("PATCH", name, "", changes.body));
+      cluster.call(Request.toSubscription("PATCH", name, "", changes));
     } catch (WeirException e) {
       boolean isOld = e.status() == 405 || e.status() == 501;
       throw isOld ? e.withRemedy("to change a subscription, upgrade weir on all nodes") : e;

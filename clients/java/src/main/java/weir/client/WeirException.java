@@ -38,7 +38,8 @@ public class WeirException extends RuntimeException {
           problem.put("detail", "HTTP status " + status + ", and not from weir: check the URL"));
     }
     return switch (status) {
-      case 400, 413, 431 -> new BadRequestException(problem);
+      case 400 -> ErrorTexts.findOldNode(problem).orElse(new BadRequestException(problem));
+      case 413, 431 -> new BadRequestException(problem);
       case 401, 403 -> new DeniedException(problem);
       case 404 -> new NotFoundException(problem);
       case 409 ->

@@ -186,6 +186,10 @@ public final class Worker implements Runnable, AutoCloseable {
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
       return;
+    } catch (ParkException e) {
+      Cluster.LOG.log(WARNING, "job " + job.event().id() + " is given up", e);
+      despiteInterrupt(() -> job.park(e.getMessage()));
+      return;
     } catch (Exception e) {
       if (!Thread.currentThread().isInterrupted()) { // an interrupt is not the job's fault
         Cluster.LOG.log(WARNING, "job " + job.event().id() + " has failed", e);
