@@ -55,7 +55,7 @@ impl Client {
         }
     }
 
-    /// Logs a node's remark on a successful request, unless it was logged recently.
+    /// Logs a remark on a request that is valid, unless it was logged recently.
     pub(crate) fn warn_once(&self, remark: Option<String>) {
         let Some(remark) = remark else { return };
         let mut warned = self.0.warned.lock().unwrap();

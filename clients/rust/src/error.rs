@@ -24,7 +24,7 @@ pub enum ErrorKind {
     BadRequest,
     /// The token is missing, invalid, or lacks a right; or the token function has failed.
     Denied,
-    /// The subscription does not exist.
+    /// The subscription or timer does not exist.
     NotFound,
     /// Events were removed before they were read. See [`Read::on_gone`](crate::Read::on_gone).
     Gone(Removal),
@@ -78,7 +78,7 @@ pub(crate) struct Problem {
 }
 
 impl Problem {
-    /// Serves nodes up to 1.1.0, which send no detail code. No other function looks into the text
+    /// Serves nodes up to 1.1.0, which send no detail code. No other module looks into the text
     /// of a node's error.
     fn find_detail_code(&mut self) -> Option<&'static str> {
         if self.maybe == Some(true) {
@@ -92,6 +92,14 @@ impl Problem {
             self.parameter = Some(name.to_owned());
             Some("unknown_parameter")
         }
+    }
+
+    /// Returns what a node up to 1.1.0 has refused, if that is a timer or a newer option of queues.
+    fn find_newer_feature(&self) -> Option<String> {
+        let parameters = ["delay", "at", "attr-any", "paused", "rate"]
+            .map(|name| format!("unknown parameter '{name}'"));
+        let keys = ["delay", "at", "cancel"].map(|name| format!("unknown key {name:?}"));
+        parameters.into_iter().chain(keys).find(|words| self.detail.contains(words))
     }
 }
 
@@ -158,6 +166,21 @@ impl Error {
         self
     }
 
+    /// Tells a path that the node lacks from a missing timer or subscription.
+    pub(crate) fn explain_unknown_path(self) -> Self {
+        if self.0.problem.detail.starts_with("there is nothing at this path") {
+            return Self::needs_upgrade(self.0.problem, "unknown path");
+        }
+        self
+    }
+
+    fn needs_upgrade(mut problem: Problem, cause: &str) -> Self {
+        problem.r#type = "urn:weir:needs_upgrade".into();
+        problem.detail =
+            format!("this node is too old for this call ({cause}): upgrade weir on all nodes");
+        Self(Box::new(Inner { kind: ErrorKind::Other, problem, source: None }))
+    }
+
     pub(crate) fn problem(&self) -> &Problem {
         &self.0.problem
     }
@@ -171,6 +194,9 @@ impl Error {
         });
         problem.status = status;
         if problem.detail_code.is_none() {
+            if let Some(cause) = problem.find_newer_feature() {
+                return Self::needs_upgrade(problem, &cause);
+            }
             problem.detail_code = problem.find_detail_code().map(String::from);
         }
         let kind = match (problem.r#type.strip_prefix("urn:weir:"), status) {

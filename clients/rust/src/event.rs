@@ -77,12 +77,16 @@ impl TryFrom<WireEvent> for Event {
             number: wire.number,
             cursor: wire.cursor,
             attributes: Attributes(wire.attributes.unwrap_or_default()),
-            data: match wire.data_base64 {
-                Some(encoded) => BASE64_STANDARD.decode(encoded)?.into(),
-                None => wire.data.unwrap_or_default().into(),
-            },
+            data: decode_data(wire.data, wire.data_base64)?,
         })
     }
+}
+
+pub(crate) fn decode_data(text: Option<String>, base64: Option<String>) -> Result<Bytes, BoxError> {
+    Ok(match base64 {
+        Some(encoded) => BASE64_STANDARD.decode(encoded)?.into(),
+        None => text.unwrap_or_default().into(),
+    })
 }
 
 /// An [`Event`] together with the client that has read it, so that you can respond to it.
@@ -110,7 +114,7 @@ impl Deref for Message {
 
 /// The attributes of an event. A key may have several values, and a value may be any bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Attributes(BTreeMap<String, Values>);
+pub struct Attributes(pub(crate) BTreeMap<String, Values>);
 
 impl Attributes {
     /// Returns the first value of `key`, if it is text.
@@ -132,6 +136,16 @@ impl Attributes {
         self.0.entry(key).or_default().0.push(Binary(value.into()));
     }
 
+    /// Keeps the key even without values, so that the mistake is noticed.
+    pub(crate) fn append_all(
+        &mut self,
+        key: String,
+        values: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) {
+        let values = values.into_iter().map(|value| Binary(value.as_ref().into()));
+        self.0.entry(key).or_default().0.extend(values);
+    }
+
     pub(crate) fn inherit(&mut self, defaults: &Self) {
         for (key, values) in &defaults.0 {
             self.0.entry(key.clone()).or_insert_with(|| values.clone());
@@ -140,7 +154,7 @@ impl Attributes {
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-struct Values(Vec<Binary>);
+pub(crate) struct Values(Vec<Binary>);
 
 impl<'de> Deserialize<'de> for Values {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
@@ -305,7 +319,7 @@ pub struct Removal {
     pub last_number: Option<u64>,
 }
 
-fn lossy<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+pub(crate) fn lossy<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
     Ok(String::from_utf8_lossy(&Binary::deserialize(deserializer)?.0).into())
 }
 

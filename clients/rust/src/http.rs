@@ -132,12 +132,12 @@ impl Request {
         self.query.iter().any(|(name, _)| names.contains(name))
     }
 
-    pub fn add_attributes(&mut self, attributes: &Attributes) -> Result<()> {
+    pub fn add_attributes(&mut self, name: &'static str, attributes: &Attributes) -> Result<()> {
         for (key, value) in attributes.iter() {
             if key.contains('=') {
                 return Err(Error::invalid(format!("the attribute key {key:?} contains '='")));
             }
-            self.add("attr", [key.as_bytes(), b"=", value].concat());
+            self.add(name, [key.as_bytes(), b"=", value].concat());
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Stores events.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use std::{fmt, mem};
 
 use futures_util::future::BoxFuture;
@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::attempts::{Attempts, unique_key};
 use crate::http::Request;
+use crate::timer::{format_due, parse_due};
 use crate::{Attributes, Client, Error, ErrorKind, NewEvent, Result};
 
 /// How long a node waits for the replicas.
@@ -57,6 +58,11 @@ pub struct Produced {
     /// An earlier attempt or call with the same key has stored the events.
     #[serde(default)]
     pub repeated: bool,
+    /// The id of the first timer, if the produce had a delay or a time.
+    pub timer: Option<String>,
+    /// The time of the timers, unless the produce is `repeated`.
+    #[serde(default, deserialize_with = "parse_due")]
+    pub due: Option<SystemTime>,
     nodes: Option<u32>,
     remark: Option<String>,
 }
@@ -68,8 +74,8 @@ fn one() -> u64 {
 impl Client {
     /// Stores an event.
     ///
-    /// With a key or an expected version, it is sent until a node answers, and is stored once.
-    /// Otherwise a lost answer gives [`ErrorKind::UnknownOutcome`].
+    /// With a key, an expected version or a timer, it is sent until a node answers, and is stored
+    /// once. Otherwise a lost answer gives [`ErrorKind::UnknownOutcome`].
     pub fn produce(&self, namespace: impl AsRef<str>, event: impl Into<NewEvent>) -> Produce {
         self.produce_batch(namespace, [event])
     }
@@ -144,6 +150,22 @@ impl Produce {
         self
     }
 
+    /// Makes a timer of each event, which appears after this delay, even if that is zero.
+    ///
+    /// A timer needs a majority of the nodes, and can only expect [`Expect::Any`].
+    pub fn delay(mut self, delay: Duration) -> Self {
+        self.request.remove(&["at"]);
+        self.request.set_duration("delay", delay);
+        self
+    }
+
+    /// Like [`delay`](Self::delay), for a time. If that has passed, the events appear at once.
+    pub fn at(mut self, time: SystemTime) -> Self {
+        self.request.remove(&["delay"]);
+        self.request.set("at", format_due(time));
+        self
+    }
+
     /// Waits until so many nodes have the events, or fails with [`ErrorKind::NotReplicated`].
     pub fn replicas(mut self, nodes: u32) -> Self {
         self.request.set("replicas", nodes);
@@ -171,7 +193,7 @@ impl Produce {
                 self.request.set_lines(events);
             }
         }
-        self.request.add_attributes(&self.attributes)
+        self.request.add_attributes("attr", &self.attributes)
     }
 
     async fn send(mut self) -> Result<Produced> {
@@ -179,8 +201,9 @@ impl Produce {
             return Err(mistake);
         }
         self.encode()?;
-        // Without a key, a repeat would conflict with its own events.
-        let key = self.key.or_else(|| self.request.has_any(&["expect"]).then(unique_key));
+        // Without a key, a repeat would conflict with its own events, or set a second timer.
+        let needs_key = self.request.has_any(&["expect", "delay", "at"]);
+        let key = self.key.or_else(|| needs_key.then(unique_key));
         let mut produced: Produced = Attempts::new(&self.client)
             .waiting(self.replicas.map_or(Duration::ZERO, |_| REPLICAS_WAIT))
             .write(self.request, key, "the events may be stored: a key makes a retry safe")

@@ -7,10 +7,11 @@ use hyper::Method;
 
 use crate::event::OnGone;
 use crate::http::Request;
-use crate::{Attributes, Client, Events, Removal, Result};
+use crate::selection::Selection;
+use crate::{Client, Events, Removal, Result};
 
 /// The end of the year 9999, after which RFC 3339 has no times.
-const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
+pub(crate) const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
 
 /// Returns the pattern that matches only this namespace, by escaping `*`, `?`, `[` and `\`.
 pub fn pattern_of(namespace: &str) -> String {
@@ -63,7 +64,7 @@ impl Client {
         Read {
             client: self.clone(),
             request,
-            attributes: Attributes::default(),
+            selection: Selection::default(),
             cursor: None,
             from_number: None,
             last: None,
@@ -80,7 +81,7 @@ impl Client {
 pub struct Read {
     pub(crate) client: Client,
     pub(crate) request: Request,
-    pub(crate) attributes: Attributes,
+    pub(crate) selection: Selection,
     pub(crate) cursor: Option<String>,
     pub(crate) from_number: Option<u64>,
     pub(crate) last: Option<u64>,
@@ -137,7 +138,17 @@ impl Read {
 
     /// Reads only events with this attribute.
     pub fn attribute(mut self, key: impl Into<String>, value: impl AsRef<[u8]>) -> Self {
-        self.attributes.append(key.into(), value.as_ref());
+        self.selection.all.append(key.into(), value.as_ref());
+        self
+    }
+
+    /// Reads only events whose attribute has one of these values.
+    pub fn any_attribute(
+        mut self,
+        key: impl Into<String>,
+        values: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Self {
+        self.selection.any.append_all(key.into(), values);
         self
     }
 

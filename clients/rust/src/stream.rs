@@ -54,7 +54,7 @@ impl Events {
     }
 
     pub(crate) async fn open(mut read: Read) -> Result<Self> {
-        read.request.add_attributes(&read.attributes)?;
+        read.selection.apply(&read.client, &mut read.request)?;
         let mut attempts = Attempts::new(&read.client);
         if read.request.has_any(&["follow"]) {
             // Heartbeats tell a quiet node from a dead one.
@@ -190,8 +190,8 @@ struct Progress {
 
 impl Progress {
     fn new(read: Read) -> Self {
-        let resumes_by_number =
-            read.from_number.is_some() && !read.request.has_any(&["latest", "attr", "parent"]);
+        let resumes_by_number = read.from_number.is_some()
+            && !read.request.has_any(&["latest", "attr", "attr-any", "parent"]);
         Self {
             next_number: read
                 .from_number

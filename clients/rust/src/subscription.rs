@@ -7,8 +7,9 @@ use hyper::Method;
 use serde::{Deserialize, Deserializer};
 
 use crate::attempts::Attempts;
-use crate::http::{Request, escape};
-use crate::{Attributes, Client, Error, Result, Start};
+use crate::http::{Request, escape, millis};
+use crate::selection::Selection;
+use crate::{Client, Error, Result, Start};
 
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
@@ -59,6 +60,11 @@ pub struct Subscription {
     /// The current settings, which an operator may have changed.
     #[serde(flatten)]
     pub settings: Settings,
+    /// The deliveries are paused.
+    #[serde(default)]
+    pub paused: bool,
+    /// The limit of the deliveries, such as `100/1s`.
+    pub rate: Option<String>,
 }
 
 pub(crate) fn path_of(name: &str) -> String {
@@ -80,8 +86,8 @@ impl Client {
         for pattern in patterns {
             request.add("namespace", pattern.as_ref());
         }
-        let (attributes, settings) = Default::default();
-        Subscribe { client: self.clone(), request, attributes, settings }
+        let (selection, settings) = Default::default();
+        Subscribe { client: self.clone(), request, selection, settings }
     }
 
     /// Changes a subscription in place. Its position, leases and counts of attempts stay.
@@ -90,8 +96,43 @@ impl Client {
         name: impl AsRef<str>,
         settings: Settings,
     ) -> Result<Subscription> {
-        let mut request = Request::new(Method::PATCH, path_of(name.as_ref()));
-        settings.apply(&mut request);
+        self.patch(name.as_ref(), |request| settings.apply(request)).await
+    }
+
+    /// Stops the deliveries of a subscription. Its workers stay connected, and finish their jobs.
+    pub async fn pause_subscription(&self, name: impl AsRef<str>) -> Result<Subscription> {
+        self.patch(name.as_ref(), |request| request.set("paused", true)).await
+    }
+
+    /// Ends a pause.
+    pub async fn resume_subscription(&self, name: impl AsRef<str>) -> Result<Subscription> {
+        self.patch(name.as_ref(), |request| request.set("paused", false)).await
+    }
+
+    /// Delivers at most so many jobs in each period, to all workers together and evenly spaced.
+    pub async fn limit_rate(
+        &self,
+        name: impl AsRef<str>,
+        jobs: u32,
+        period: Duration,
+    ) -> Result<Subscription> {
+        let rate = format!("{jobs}/{}ms", millis(period));
+        self.patch(name.as_ref(), |request| request.set("rate", rate)).await
+    }
+
+    /// Removes the limit that [`limit_rate`](Self::limit_rate) has set.
+    pub async fn remove_rate_limit(&self, name: impl AsRef<str>) -> Result<Subscription> {
+        self.patch(name.as_ref(), |request| request.set("rate", "none")).await
+    }
+
+    /// Returns a durable subscription, or [`NotFound`](crate::ErrorKind::NotFound).
+    pub async fn subscription(&self, name: impl AsRef<str>) -> Result<Subscription> {
+        Attempts::new(self).call(Request::new(Method::GET, path_of(name.as_ref()))).await
+    }
+
+    async fn patch(&self, name: &str, change: impl FnOnce(&mut Request)) -> Result<Subscription> {
+        let mut request = Request::new(Method::PATCH, path_of(name));
+        change(&mut request);
         Attempts::new(self).call(request).await.map_err(|error| match error.status() {
             Some(405) if error.code().is_some() => {
                 error.too_old("to change a subscription", "upgrade weir on all nodes")
@@ -107,7 +148,7 @@ impl Client {
 pub struct Subscribe {
     client: Client,
     request: Request,
-    attributes: Attributes,
+    selection: Selection,
     settings: Settings,
 }
 
@@ -126,7 +167,17 @@ impl Subscribe {
 
     /// Takes only events with this attribute.
     pub fn attribute(mut self, key: impl Into<String>, value: impl AsRef<[u8]>) -> Self {
-        self.attributes.append(key.into(), value.as_ref());
+        self.selection.all.append(key.into(), value.as_ref());
+        self
+    }
+
+    /// Takes only events whose attribute has one of these values.
+    pub fn any_attribute(
+        mut self,
+        key: impl Into<String>,
+        values: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) -> Self {
+        self.selection.any.append_all(key.into(), values);
         self
     }
 
@@ -148,8 +199,11 @@ impl IntoFuture for Subscribe {
             let delay = self.settings.retry_delay.unwrap_or(RETRY_DELAY);
             self.settings.retry_delay = (!delay.is_zero()).then_some(delay);
             self.settings.apply(&mut self.request);
-            self.request.add_attributes(&self.attributes)?;
-            Attempts::new(&self.client).call(self.request).await.map_err(explain_old_node)
+            self.selection.apply(&self.client, &mut self.request)?;
+            // With "any of", only an upgrade helps with an old node.
+            let has_any = self.request.has_any(&["attr-any"]);
+            let result = Attempts::new(&self.client).call(self.request).await;
+            if has_any { result } else { result.map_err(explain_old_node) }
         })
     }
 }

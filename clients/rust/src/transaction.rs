@@ -1,11 +1,14 @@
 //! Transactions: parts in several namespaces, which are stored together or not at all.
 
+use std::time::{Duration, SystemTime};
+
 use futures_util::future::BoxFuture;
 use hyper::Method;
 use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::attempts::{Attempts, unique_key};
-use crate::http::Request;
+use crate::http::{Request, millis};
+use crate::timer::{format_due, parse_due};
 use crate::{Client, Error, ErrorKind, Expect, NewEvent, Result};
 
 /// A part of a transaction.
@@ -19,6 +22,17 @@ pub struct Part {
     events: Vec<NewEvent>,
     #[serde(skip_serializing_if = "Option::is_none")]
     trim: Option<Trim>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    cancel: Option<String>,
+    #[serde(flatten)]
+    schedule: Option<Schedule>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum Schedule {
+    Delay(String),
+    At(String),
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -52,6 +66,21 @@ impl Part {
         Self { trim: Some(Trim::Before(number)), ..Self::empty(namespace) }
     }
 
+    /// Cancels the namespace's timer with this id. If that is too late, the other parts go on.
+    pub fn cancel(namespace: impl AsRef<str>, timer: impl Into<String>) -> Self {
+        Self { cancel: Some(timer.into()), ..Self::empty(namespace) }
+    }
+
+    /// Makes timers of the appended events, as [`Produce::delay`](crate::Produce::delay) does.
+    pub fn delay(self, delay: Duration) -> Self {
+        Self { schedule: Some(Schedule::Delay(format!("{}ms", millis(delay)))), ..self }
+    }
+
+    /// Makes timers of the appended events, as [`Produce::at`](crate::Produce::at) does.
+    pub fn at(self, time: SystemTime) -> Self {
+        Self { schedule: Some(Schedule::At(format_due(time))), ..self }
+    }
+
     /// Numbers the appended events, and requires this version after the earlier parts.
     pub fn expect_version(mut self, version: impl Into<Expect>) -> Self {
         self.expect = Some(version.into());
@@ -60,7 +89,14 @@ impl Part {
 
     fn empty(namespace: impl AsRef<str>) -> Self {
         let namespace = namespace.as_ref().into();
-        Self { namespace, expect: None, events: Vec::new(), trim: None }
+        Self {
+            namespace,
+            expect: None,
+            events: Vec::new(),
+            trim: None,
+            cancel: None,
+            schedule: None,
+        }
     }
 }
 
@@ -79,6 +115,13 @@ pub struct PartResult {
     /// How many events a trim has removed.
     #[serde(default)]
     pub removed: u64,
+    /// The id of the part's first timer, if it had a delay or a time.
+    pub timer: Option<String>,
+    /// The time of the part's timers.
+    #[serde(default, deserialize_with = "parse_due")]
+    pub due: Option<SystemTime>,
+    /// Of a cancel: true if the timer never fires, and false if it has fired or is unknown.
+    pub cancelled: Option<bool>,
 }
 
 /// The result of a transaction.

@@ -273,15 +273,21 @@ impl Job {
     /// Marks the job as failed. It comes again after the subscription's retry delay, or is parked
     /// with the first 200 bytes of `reason`.
     pub async fn nack(self, reason: impl AsRef<str>) -> Result<()> {
-        let request = self.failure(reason.as_ref());
+        let request = self.failure("nack", reason.as_ref());
         self.give_up(request).await
     }
 
     /// Like [`nack`](Self::nack), with this delay instead of the subscription's.
     pub async fn nack_with_delay(self, reason: impl AsRef<str>, delay: Duration) -> Result<()> {
-        let mut request = self.failure(reason.as_ref());
+        let mut request = self.failure("nack", reason.as_ref());
         request.set_duration("delay", delay);
         self.give_up(request).await
+    }
+
+    /// Gives up a hopeless job: it is parked with `reason`, whatever attempts it has left.
+    pub async fn park(self, reason: impl AsRef<str>) -> Result<()> {
+        let request = self.failure("park", reason.as_ref());
+        self.give_up(request).await.map_err(Error::explain_unknown_path)
     }
 
     /// Gives the job back without counting an attempt.
@@ -311,8 +317,8 @@ impl Job {
         reply
     }
 
-    fn failure(&self, reason: &str) -> Request {
-        let mut request = self.leases.queue.request("nack");
+    fn failure(&self, verb: &str, reason: &str) -> Request {
+        let mut request = self.leases.queue.request(verb);
         let end = (1..=REASON_BYTES_MAX).rfind(|&end| reason.is_char_boundary(end));
         request.set_some("reason", end.map(|end| reason[..end].replace('\0', "?")));
         request
@@ -320,7 +326,7 @@ impl Job {
 
     async fn give_up(self, request: Request) -> Result<()> {
         match self.settle(request).await {
-            // The job was meant to come again anyway.
+            // An unfinished job may come again anyway.
             Err(error) if *error.kind() == ErrorKind::LeaseLost => Ok(()),
             result => result,
         }
@@ -345,7 +351,7 @@ impl Drop for Job {
     fn drop(&mut self) {
         if let Some(lease) = self.lease.take() {
             tracing::warn!(id = self.id, "a job has failed: it was dropped without ack or nack");
-            self.leases.abandon(self.failure("the job was not acknowledged"), vec![lease]);
+            self.leases.abandon(self.failure("nack", "the job was not acknowledged"), vec![lease]);
         }
     }
 }
