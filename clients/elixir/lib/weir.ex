@@ -12,7 +12,7 @@ defmodule Weir do
   """
 
   alias Weir.{Cluster, Codec, Committed, Config, Error, Event, Produced}
-  alias Weir.{Queue, Reader, Subscription, Token, Update, Writer}
+  alias Weir.{Queue, Reader, Subscription, Timer, Timers, Token, Update, Writer}
 
   @type client :: atom()
   @type subscription :: pid()
@@ -29,9 +29,15 @@ defmodule Weir do
   @type item :: Event.t() | Weir.Removal.t() | Weir.Mark.t()
   @type decide :: ([item()] -> {:ok, [event()]} | {:error, term()})
 
+  @type timer_option :: {:delay, non_neg_integer()} | {:at, DateTime.t()}
+
+  @typedoc "`:cursor` is the position up to which all events are finished."
+  @type subscription_state :: %{cursor: String.t(), paused: boolean(), rate: String.t() | nil}
+
   @type part ::
           {:append, binary(), [event()]}
-          | {:append, binary(), [event()], [expect: expect()]}
+          | {:append, binary(), [event()], [{:expect, expect()} | timer_option()]}
+          | {:cancel, binary(), String.t()}
           | {:check, binary(), expect()}
           | {:trim, binary(), [{:keep | :before, non_neg_integer()}]}
 
@@ -48,12 +54,13 @@ defmodule Weir do
           | {:expect, expect()}
           | {:key | :parent, String.t()}
           | {:ttl | :replicas, pos_integer()}
+          | timer_option()
 
   @type select_option ::
           {:from, String.t() | :beginning | :end}
           | {:since, DateTime.t() | String.t()}
           | {:from_number, pos_integer()}
-          | {:attributes, attributes()}
+          | {:attributes | :any_attributes, attributes()}
           | {:order, :arrival | :stable}
 
   @type read_option ::
@@ -114,8 +121,8 @@ defmodule Weir do
   @doc """
   Stores an event.
 
-  With `:key` or `:expect`, it is sent again until a node answers, and is stored once. Otherwise a
-  lost answer is the error `:unknown_outcome`.
+  With `:key`, `:expect` or a timer, it is sent again until a node answers, and is stored once.
+  Otherwise a lost answer is the error `:unknown_outcome`.
 
   ## Options
 
@@ -123,6 +130,8 @@ defmodule Weir do
     * `:expect` - the version that the namespace must have. The event gets the next number
     * `:attributes`, `:parent`, `:ttl` - the event's attributes, parent's id and time to live
     * `:replicas` - wait until this many nodes have the event
+    * `:delay`, `:at` - set a timer: the event appears after this delay, even if that is 0, or at
+      this time. A timer can only expect `:any`
   """
   @spec produce(client(), binary(), event(), [produce_option()]) :: result(Produced.t())
   def produce(client, namespace, event, opts \\ []),
@@ -140,10 +149,34 @@ defmodule Weir do
 
   A transaction with events is sent again until a node answers, and is stored once. `:key` extends
   that to later calls, and counts in the namespace of the first event.
+
+  An `:append` with `:delay` or `:at` sets timers. `{:cancel, namespace, timer}` cancels one; if
+  that is too late, the other parts go on.
   """
   @spec transact(client(), [part()], key: String.t()) :: result(Committed.t())
   def transact(client, parts, opts \\ []),
     do: Writer.transact(Cluster.config(client), parts, opts)
+
+  @doc """
+  Returns a lazy stream of the waiting `Weir.Timer`s whose namespace matches, by due time. It may
+  raise `Weir.Error`. With `:wait_for`, it first waits until the node has all that this cursor
+  covers.
+  """
+  @spec timers(client(), binary() | :all, wait_for: String.t()) :: Enumerable.t()
+  def timers(client, pattern, opts \\ []),
+    do: Timers.stream(Cluster.config(client), pattern, opts)
+
+  @doc "Returns the waiting timer with this id, or the error `:not_found`."
+  @spec timer(client(), String.t(), wait_for: String.t()) :: result(Timer.t())
+  def timer(client, id, opts \\ []) when is_binary(id),
+    do: Timers.show(Cluster.config(client), id, opts)
+
+  @doc """
+  Returns `{:ok, true}` if the timer never fires, and `{:ok, false}` if it has fired or is unknown.
+  After an error the timer may be cancelled. It is safe to call again.
+  """
+  @spec cancel_timer(client(), String.t()) :: result(boolean())
+  def cancel_timer(client, id) when is_binary(id), do: Timers.cancel(Cluster.config(client), id)
 
   @doc """
   Appends the events that `decide` returns for the namespace's numbered events.
@@ -178,6 +211,7 @@ defmodule Weir do
     * `:since`, `:last`, `:from_number` - start at a time, the last N events, or a number
     * `:limit`, `:before`, `:until` - end after N events, before an id, or with an id
     * `:attributes`, `:parent` - only events that have these
+    * `:any_attributes` - only events that have one of the values of each key
     * `:latest` - only the last event of each namespace
     * `:order` - `:stable` is the same order on every node
     * `:wait_for` - first wait until the node has all that this cursor covers
@@ -213,10 +247,21 @@ defmodule Weir do
   def create_subscription(client, name, patterns, opts \\ []),
     do: Queue.create({Cluster.config(client), name}, patterns, opts)
 
-  @doc "Changes options of a durable subscription. Its position, leases and attempts stay."
-  @spec change_subscription(client(), String.t(), [change_option()]) :: :ok | {:error, Error.t()}
+  @doc """
+  Changes options of a durable subscription. Its position, leases and attempts stay.
+
+  While it is `:paused`, it delivers nothing. `:rate` limits the deliveries to all workers together,
+  such as `"100/1s"`, and `:none` removes the limit.
+  """
+  @spec change_subscription(client(), String.t(), [
+          change_option() | {:paused, boolean()} | {:rate, String.t() | :none}
+        ]) :: :ok | {:error, Error.t()}
   def change_subscription(client, name, opts),
     do: Queue.change({Cluster.config(client), name}, opts)
+
+  @doc "Returns the state of a durable subscription, or the error `:not_found`."
+  @spec subscription_state(client(), String.t()) :: result(subscription_state())
+  def subscription_state(client, name), do: Queue.state({Cluster.config(client), name})
 
   @doc """
   Sends the events of a durable subscription to a process, at least once. See also `Weir.Worker`.
@@ -264,6 +309,11 @@ defmodule Weir do
   def nack(subscription, events, opts \\ []),
     do:
       Subscription.settle(subscription, :nack, events, Keyword.validate!(opts, [:reason, :delay]))
+
+  @doc "Gives up hopeless events: they are parked with `:reason`, whatever attempts they have left."
+  @spec park(subscription(), Event.t() | [Event.t()], reason: term()) :: :ok | {:error, Error.t()}
+  def park(subscription, events, opts \\ []),
+    do: Subscription.settle(subscription, :park, events, Keyword.validate!(opts, [:reason]))
 
   @doc """
   Stores a reply to an event of the subscription. It does not acknowledge the event.

@@ -2,7 +2,7 @@ defmodule Weir.Codec do
   @moduledoc false
   # Converts between the package's values and those of the HTTP interface.
 
-  alias Weir.{Event, NewEvent, Removal}
+  alias Weir.{Event, NewEvent, Removal, Timer}
 
   @spec encode(term()) :: iodata()
   def encode(term), do: Weir.JSON.library().encode_to_iodata!(term)
@@ -34,6 +34,25 @@ defmodule Weir.Codec do
 
   def time(text) when is_binary(text) or is_nil(text), do: text
 
+  @doc "Returns what makes timers of events. It rounds a time up, so that no timer fires early."
+  @spec schedule(keyword()) :: keyword()
+  def schedule(opts) do
+    for {key, value} <- opts, key in [:delay, :at], value != nil do
+      {key, if(key == :delay, do: duration(value), else: due(value))}
+    end
+  end
+
+  defp due(%DateTime{} = time), do: time(DateTime.add(time, 999, :microsecond))
+  defp due(other), do: raise(ArgumentError, "expected a DateTime, got: #{inspect(other)}")
+
+  @spec parse_time(String.t() | nil) :: DateTime.t() | nil
+  def parse_time(nil), do: nil
+
+  def parse_time(text) do
+    {:ok, time, _offset} = DateTime.from_iso8601(text)
+    time
+  end
+
   @spec random_key() :: String.t()
   def random_key, do: Base.encode16(:crypto.strong_rand_bytes(16), case: :lower)
 
@@ -53,6 +72,25 @@ defmodule Weir.Codec do
     for {key, values} <- attributes(attributes), value <- values do
       if key =~ "=", do: raise(ArgumentError, "the attribute key #{inspect(key)} contains \"=\"")
       key <> "=" <> value
+    end
+  end
+
+  @doc "Returns the values of the parameter `attr-any`."
+  @spec attr_any(Weir.attributes() | nil) :: [binary()]
+  def attr_any(attributes) do
+    # The node would not hear of such a condition, and deliver all events.
+    for {key, []} <- attributes(attributes),
+        do: raise(ArgumentError, ":any_attributes needs at least one value for #{inspect(key)}")
+
+    attr(attributes)
+  end
+
+  @doc "Returns a warning for each key of which a selection demands several values at once."
+  @spec contradictions(Weir.attributes() | nil) :: [String.t()]
+  def contradictions(attributes) do
+    for {key, values} <- attributes(attributes), length(Enum.uniq(values)) > 1 do
+      "an event must have all the given values of the attribute #{key}: " <>
+        "for any of them, use :any_attributes"
     end
   end
 
@@ -112,13 +150,12 @@ defmodule Weir.Codec do
 
   @spec event(map()) :: Event.t()
   def event(fields) do
-    {:ok, timestamp, _offset} = DateTime.from_iso8601(fields["timestamp"])
-    attributes = Map.new(fields["attributes"] || [], fn {key, value} -> {key, bytes(value)} end)
+    attributes = stored_attributes(fields)
 
     %Event{
       id: fields["id"],
       namespace: bytes(fields["namespace"]),
-      timestamp: timestamp,
+      timestamp: parse_time(fields["timestamp"]),
       number: fields["number"],
       parent: fields["parent"],
       type: if(is_binary(attributes["type"]), do: attributes["type"]),
@@ -126,9 +163,29 @@ defmodule Weir.Codec do
       attempt: fields["attempt"],
       lease: fields["lease"],
       attributes: attributes,
-      data: fields["data"] || Base.decode64!(fields["data_base64"] || "")
+      data: stored_data(fields)
     }
   end
+
+  @spec timer(map()) :: Timer.t()
+  def timer(fields) do
+    %Timer{
+      id: fields["id"],
+      namespace: bytes(fields["namespace"]),
+      due: parse_time(fields["due"]),
+      numbered: fields["numbered"],
+      ttl: fields["ttl_ms"],
+      parent: fields["parent"],
+      cut: fields["cut"] == true,
+      attributes: stored_attributes(fields),
+      data: stored_data(fields)
+    }
+  end
+
+  defp stored_attributes(fields),
+    do: Map.new(fields["attributes"] || [], fn {key, value} -> {key, bytes(value)} end)
+
+  defp stored_data(fields), do: fields["data"] || Base.decode64!(fields["data_base64"] || "")
 
   @spec removal(map()) :: Removal.t()
   def removal(notice) do

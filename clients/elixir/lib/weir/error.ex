@@ -65,9 +65,10 @@ defmodule Weir.Error do
   @doc false
   @spec from_problem(map(), pos_integer() | nil) :: t()
   def from_problem(%{"type" => "urn:weir:" <> type, "detail" => detail} = problem, status) do
+    newer = !problem["detail_code"] && find_newer_feature(detail)
     problem = with_detail_code(problem)
 
-    %__MODULE__{
+    error = %__MODULE__{
       reason: reason(type, status),
       message: String.replace(detail, "on-gone=continue", "on_gone: :continue"),
       status: status,
@@ -77,6 +78,8 @@ defmodule Weir.Error do
       namespace: Weir.Codec.bytes(problem["namespace"]),
       problem: problem
     }
+
+    if newer, do: too_old(error, newer), else: error
   end
 
   # A proxy's page may quote the request with its token, so the message leaves it out.
@@ -86,6 +89,27 @@ defmodule Weir.Error do
       status: status,
       message: "HTTP status #{status}, and not from weir"
     }
+
+  # Tells a path that the node lacks from a missing timer or subscription.
+  @doc false
+  @spec explain_unknown_path(t()) :: t()
+  def explain_unknown_path(%{message: "there is nothing at this path" <> _} = error),
+    do: too_old(error, "unknown path")
+
+  def explain_unknown_path(error), do: error
+
+  # Nodes up to 1.1.0 lack timers, and the newer options of queues.
+  defp find_newer_feature(detail) do
+    refusal =
+      ~r/unknown (?:parameter '(?:delay|at|attr-any|paused|rate)'|key "(?:delay|at|cancel)")/
+
+    with [words] <- Regex.run(refusal, detail), do: words
+  end
+
+  defp too_old(error, cause) do
+    message = "this node is too old for this call (#{cause}): upgrade weir on all nodes"
+    %{error | reason: :needs_upgrade, message: message}
+  end
 
   # Nodes up to 1.1.0 send no detail code. No other module looks into the text of a node's error.
   defp with_detail_code(%{"detail_code" => _} = problem), do: problem

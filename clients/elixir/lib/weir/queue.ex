@@ -2,10 +2,10 @@ defmodule Weir.Queue do
   @moduledoc false
   # The requests that concern a durable subscription. All are safe to repeat.
 
-  alias Weir.{Attempts, Codec, Config, Error, Event, Exchange, HTTP, Writer}
+  alias Weir.{Attempts, Cluster, Codec, Config, Error, Event, Exchange, HTTP, Writer}
 
   @changeable ~w(attempts ack_wait concurrency retry_delay retry_delay_max)a
-  @fixed ~w(from since from_number attributes order group_key queue
+  @fixed ~w(from since from_number attributes any_attributes order group_key queue
             checkpoint_every checkpoint_after transient)a
   @durations ~w(ack_wait retry_delay retry_delay_max checkpoint_after)a
   @retry_delay_ms 1_000
@@ -15,7 +15,8 @@ defmodule Weir.Queue do
   @type t :: {Config.t(), String.t()}
 
   @spec create(t(), Weir.patterns(), keyword()) :: :ok | {:error, Error.t()}
-  def create(queue, patterns, opts) do
+  def create({config, _name} = queue, patterns, opts) do
+    Enum.each(Codec.contradictions(opts[:attributes]), &Cluster.warn_once(config.name, &1))
     opts = [namespace: Codec.patterns(patterns)] ++ Keyword.validate!(opts, @changeable ++ @fixed)
 
     case Keyword.pop(opts, :retry_delay) do
@@ -38,7 +39,10 @@ defmodule Weir.Queue do
     with {:error, error} <- define(queue, "PUT", opts) do
       unknown = error.problem["parameter"]
 
-      if error.reason == :needs_upgrade or unknown in ["retry-delay", "retry-delay-max"] do
+      old? = error.reason == :needs_upgrade or unknown in ["retry-delay", "retry-delay-max"]
+
+      # With "any of", only an upgrade helps.
+      if old? and !opts[:any_attributes] do
         remedy = "upgrade weir on all nodes, or pass retry_delay: 0"
         message = "the cluster is too old for retry delays (#{error.message}): #{remedy}"
         {:error, %{error | reason: :needs_upgrade, message: message}}
@@ -50,12 +54,18 @@ defmodule Weir.Queue do
 
   @spec change(t(), keyword()) :: :ok | {:error, Error.t()}
   def change(queue, opts) do
-    opts = Keyword.validate!(opts, @changeable)
+    opts = Keyword.validate!(opts, @changeable ++ [:paused, :rate])
 
     with {:error, %Error{status: 405} = error} <- define(queue, "PATCH", opts) do
       message = "this node is too old to change a subscription: upgrade weir on all nodes"
       {:error, %{error | reason: :needs_upgrade, message: message}}
     end
+  end
+
+  @spec state(t()) :: Weir.result(Weir.subscription_state())
+  def state({config, name}) do
+    with {:ok, row} <- Attempts.call(config, HTTP.request("GET", path(name))),
+         do: {:ok, %{cursor: row["cursor"], paused: row["paused"] == true, rate: row["rate"]}}
   end
 
   defp define({config, name}, method, opts) do
@@ -66,6 +76,8 @@ defmodule Weir.Queue do
   defp parameter({key, ms}) when key in @durations, do: {key, Codec.duration(ms)}
   defp parameter({:since, time}), do: {:since, Codec.time(time)}
   defp parameter({:attributes, attributes}), do: {:attr, Codec.attr(attributes)}
+  defp parameter({:any_attributes, attributes}), do: {:attr_any, Codec.attr_any(attributes)}
+  defp parameter({:paused, false}), do: {:paused, "false"}
   defp parameter(other), do: other
 
   @doc "Leases events. A repeat with the same `id` returns the same events."
@@ -79,7 +91,7 @@ defmodule Weir.Queue do
     Attempts.call(config, HTTP.request("POST", path(name) <> "/next", query), opts)
   end
 
-  @spec settle(t(), :ack | :nack | :extend | :return, [String.t()], keyword()) ::
+  @spec settle(t(), :ack | :nack | :park | :extend | :return, [String.t()], keyword()) ::
           :ok | {:error, Error.t()}
   def settle(_queue, _verb, [], _opts), do: :ok
 
@@ -91,8 +103,9 @@ defmodule Weir.Queue do
 
     case Attempts.call(config, request, timeout: opts[:timeout]) do
       {:ok, _answer} -> :ok
-      # The job was meant to come again anyway.
-      {:error, %Error{reason: :lease_lost}} when verb == :nack -> :ok
+      # A failed job may come again, and then fails again.
+      {:error, %Error{reason: :lease_lost}} when verb in [:nack, :park] -> :ok
+      {:error, error} when verb == :park -> {:error, Error.explain_unknown_path(error)}
       error -> error
     end
   end

@@ -7,8 +7,10 @@ defmodule Weir.Reader do
 
   @parameters ~w(follow from last from_number latest before until parent
                  order wait_for linearizable)a
-  @options [:since, :limit, :attributes, marks: false, on_gone: :fail, on_restore: :fail]
+  @options ~w(since limit attributes any_attributes)a ++
+             [marks: false, on_gone: :fail, on_restore: :fail]
   @marks %{"caught-up" => :caught_up, "heartbeat" => :heartbeat, "end" => :end}
+  @filters [:latest, :attributes, :any_attributes, :parent]
   @starts [:from, :since, :last]
 
   # `:told` has the numbers of the last notice. `:behind?` says that a read has resumed by number,
@@ -43,6 +45,7 @@ defmodule Weir.Reader do
       namespace: Codec.patterns(patterns),
       since: Codec.time(opts[:since]),
       attr: Codec.attr(opts[:attributes]),
+      attr_any: Codec.attr_any(opts[:any_attributes]),
       on_gone: opts[:on_gone] == :continue && :continue,
       cursors: true
     ]
@@ -59,11 +62,12 @@ defmodule Weir.Reader do
   end
 
   defp new(config, query, opts) do
+    Enum.each(Codec.contradictions(opts[:attributes]), &Cluster.warn_once(config.name, &1))
     attempts = Attempts.new(config, streams?: true, timeout: opts[:follow] && :infinity)
     # Heartbeats tell a quiet node from a dead one.
     heartbeat = if opts[:follow], do: max(div(attempts.silence, 2), 100)
     # A number tells a node exactly what was read, so it is the better place to resume from.
-    counts? = opts[:from_number] && !Enum.any?([:latest, :attributes, :parent], &opts[&1])
+    counts? = opts[:from_number] && !Enum.any?(@filters, &opts[&1])
     # A resumed read of the last events must not go on to newer ones.
     limits = Enum.filter([opts[:limit], !opts[:follow] && opts[:last]], & &1)
 

@@ -71,7 +71,7 @@ defmodule Weir.Subscription do
   def drop_lost(subscription, event),
     do: GenServer.call(subscription, {:drop_lost, event.lease}, :infinity)
 
-  @spec settle(pid(), :ack | :nack, Event.t() | [Event.t()], keyword()) ::
+  @spec settle(pid(), :ack | :nack | :park, Event.t() | [Event.t()], keyword()) ::
           :ok | {:error, Error.t()}
   def settle(subscription, verb, events, opts) do
     leases = Enum.map(List.wrap(events), fn %Event{lease: lease} when lease != nil -> lease end)

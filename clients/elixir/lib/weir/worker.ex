@@ -6,6 +6,7 @@ defmodule Weir.Worker do
 
   The handler returns `:ok` to acknowledge the event, or `{:reply, data}` to store a reply first.
   If it returns `{:error, reason}`, raises or exits, the event fails and comes again later.
+  With `{:park, reason}`, it is parked at once.
   Other options are those of `Weir.subscribe/4`.
 
   The worker starts even while the nodes are down. When it is stopped, it finishes the current
@@ -21,7 +22,7 @@ defmodule Weir.Worker do
 
   @pause_ms 1_000
 
-  @type handler :: (Event.t() -> :ok | {:reply, term()} | {:error, term()})
+  @type handler :: (Event.t() -> :ok | {:reply | :error | :park, term()})
   @type option ::
           {:client, Weir.client()}
           | {:subscription, String.t()}
@@ -91,6 +92,7 @@ defmodule Weir.Worker do
       case run(state, event) do
         :ok -> Weir.ack(state.subscription, event)
         {:error, reason} -> Weir.nack(state.subscription, event, reason: reason)
+        {:park, reason} -> Weir.park(state.subscription, event, reason: reason)
       end
 
     with {:error, %Error{message: message}} <- result do
@@ -102,8 +104,8 @@ defmodule Weir.Worker do
     case state.handler.(event) do
       :ok -> :ok
       {:reply, data} -> with {:ok, _} <- Weir.reply(state.subscription, event, data), do: :ok
-      {:error, _reason} = error -> error
-      other -> raise "expected :ok, {:reply, data} or {:error, reason}, got: #{inspect(other)}"
+      {kind, _reason} = failure when kind in [:error, :park] -> failure
+      other -> raise "expected :ok or {:reply | :error | :park, term}, got: #{inspect(other)}"
     end
   catch
     kind, reason ->

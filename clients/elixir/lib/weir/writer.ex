@@ -9,9 +9,10 @@ defmodule Weir.Writer do
 
   @spec produce(Config.t(), binary(), [Weir.event()], keyword()) :: Weir.result(Produced.t())
   def produce(config, namespace, events, opts) do
-    opts = Keyword.validate!(opts, [:attributes, :parent, :expect, :key, :ttl, :replicas])
-    # Without a key, a second attempt would conflict with the events of the first.
-    key = opts[:key] || (opts[:expect] && Codec.random_key())
+    opts = Keyword.validate!(opts, ~w(attributes parent expect key ttl replicas delay at)a)
+    schedule = Codec.schedule(opts)
+    # Without a key, a second attempt would conflict with the first, or set a second timer.
+    key = opts[:key] || if(opts[:expect] || schedule != [], do: Codec.random_key())
 
     query = [
       namespace: namespace,
@@ -19,7 +20,7 @@ defmodule Weir.Writer do
       ttl: Codec.duration(opts[:ttl])
     ]
 
-    query = query ++ Keyword.take(opts, [:parent, :expect, :replicas])
+    query = query ++ schedule ++ Keyword.take(opts, [:parent, :expect, :replicas])
     request = produce_request(query, events, opts[:attributes], key)
 
     with {:ok, status, answer} <-
@@ -86,8 +87,15 @@ defmodule Weir.Writer do
   defp part({:append, namespace, events}) when is_list(events),
     do: %{namespace: Codec.name(namespace), events: Enum.map(events, &Codec.new_event(&1, nil))}
 
-  defp part({:append, namespace, events, expect: version}) when version != nil,
-    do: Map.put(part({:append, namespace, events}), :expect, version)
+  defp part({:append, namespace, events, opts} = given) when is_list(opts) do
+    opts = Keyword.validate!(opts, [:expect, :delay, :at])
+    if {:expect, nil} in opts, do: refuse_part(given)
+    members = Keyword.take(opts, [:expect]) ++ Codec.schedule(opts)
+    Enum.into(members, part({:append, namespace, events}))
+  end
+
+  defp part({:cancel, namespace, timer}) when is_binary(timer),
+    do: %{namespace: Codec.name(namespace), cancel: timer}
 
   defp part({:check, namespace, version}) when version != nil,
     do: %{namespace: Codec.name(namespace), expect: version}
@@ -95,7 +103,10 @@ defmodule Weir.Writer do
   defp part({:trim, namespace, [{bound, count}]}) when bound in [:keep, :before],
     do: %{namespace: Codec.name(namespace), trim: %{bound => count}}
 
-  defp part(other), do: raise(ArgumentError, "expected a Weir.part(), got: #{inspect(other)}")
+  defp part(other), do: refuse_part(other)
+
+  defp refuse_part(other),
+    do: raise(ArgumentError, "expected a Weir.part(), got: #{inspect(other)}")
 
   defp request(path, query, objects, key) do
     headers = [{"Content-Type", "application/x-ndjson"}, key_header(key)]
@@ -150,7 +161,9 @@ defmodule Weir.Writer do
       cursor: answer["cursor"],
       count: answer["count"] || 1,
       number: answer["number"],
-      repeated: answer["repeated"] == true
+      repeated: answer["repeated"] == true,
+      timer: answer["timer"],
+      due: Codec.parse_time(answer["due"])
     }
   end
 
@@ -162,7 +175,10 @@ defmodule Weir.Writer do
           count: part["count"],
           number: part["number"],
           version: part["version"],
-          removed: part["removed"] || 0
+          removed: part["removed"] || 0,
+          timer: part["timer"],
+          due: Codec.parse_time(part["due"]),
+          cancelled: part["cancelled"]
         }
       end
 

@@ -33,6 +33,15 @@ defmodule Weir.WorkerTest do
     assert_receive {:events, [%{data: "b", attempt: 1}]}
   end
 
+  test "a handler parks an event at its first attempt", %{name: name} do
+    handler = &{:park, "no #{&1.data}"}
+    start_supervised!({Weir.Worker, client: @client, subscription: name, handler: handler})
+    {:ok, parked} = Weir.read(@client, "/$weir/parked/" <> name, follow: true, limit: 3)
+
+    assert Enum.map(parked, &{&1.attributes["reason"], &1.attributes["attempts"]}) ==
+             [{"no a", "1"}, {"no b", "1"}, {"no c", "1"}]
+  end
+
   test "each kind of failure parks the event with its reason", %{name: name} do
     handler = fn
       %{data: "a"} -> raise "broken"
