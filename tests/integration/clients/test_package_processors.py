@@ -289,4 +289,19 @@ def a_run_that_has_lost_nothing_leaves_a_position_after_wider_removals(folder, p
     client.ask("process", **ONCE)
 
 
+@scenario
+def sets_its_own_timeouts_and_cancels_timers(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    timer = client.ask("produce", namespace="/in/old", data="never", delay=3600)["timer"]
+    parts = [
+        {"namespace": "/in/timeout", "events": ["expired"], "delay": 0},
+        {"namespace": "/in/old", "cancel": timer},
+    ]
+    node.produce("/in/order", json.dumps(parts))
+    Client(package, node).send("process", position="/position", patterns="/in/*", into="/out")
+    wait_until(lambda: texts(node, "/out"), "the result of the timeout", 45)
+    expect_equal((texts(node, "/out"), client.ask("timers", pattern="/**")), (["expired"], []))
+
+
 main()

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """The same scenarios for every package in clients/, while nodes die and answers are cut off."""
 
+import datetime
 import functools
 import json
 import os
@@ -8,6 +9,7 @@ import pathlib
 import time
 import types
 
+from harness import released
 from harness.answer_cutter import AnswerCutter
 from harness.certificates import Authority
 from harness.cluster import Cluster
@@ -18,11 +20,14 @@ from harness.package_client import CHOSEN, COMPILED, PACKAGES, Client, numbers, 
 from harness.package_client import subscribe, texts
 from harness.small_disk import fill_with_file, small_disk
 from harness.weir_test import SLOWNESS, Server, expect, expect_equal, free_port, main, test
-from harness.weir_test import wait_until
+from harness.weir_test import slow_test, wait_until
 
 # The unit of the timeouts that a test waits for. A virtual machine's first request is slow,
 # and the part `languages` runs beside compilers.
 MOMENT = 3 if CHOSEN in COMPILED else SLOWNESS
+LATER = datetime.datetime.now(datetime.UTC).replace(microsecond=0) + datetime.timedelta(days=1)
+AT = f"{LATER:%Y-%m-%dT%H:%M:%S}Z"
+EITHER = {"type": ["a", "c"]}
 
 
 def shown(node: Server, name: str) -> dict:
@@ -37,6 +42,14 @@ def work(client: Client, subscription: str, **options: object) -> list[tuple[str
     """Returns the text and the attempt of each job."""
     jobs = client.send("work", subscription=subscription, **options).items()
     return [(job["text"], job["attempt"]) for job in jobs]
+
+
+def due_of(result: dict) -> datetime.datetime:
+    return datetime.datetime.fromisoformat(result["due"])
+
+
+def waiting(client: Client, pattern: str = "/**", field: str = "text") -> list:
+    return [timer[field] for timer in client.ask("timers", pattern=pattern)]
 
 
 @test
@@ -587,6 +600,191 @@ def changes_a_subscription_and_can_still_subscribe(folder, package):
     client.fails("NotFound", "change", name="missing", attempts=1)
     subscribe(node, "plain")
     client.ask("subscribe", name="plain", patterns=["/plain"])
+
+
+@scenario
+def sets_lists_shows_and_cancels_timers(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    large = client.ask("produce", namespace="/a/large", data="x" * 2000, at=AT)
+    soon = client.ask("produce", namespace="/a/soon", data="soon", delay=3600)
+    expect_equal(due_of(large), LATER, "the due time")
+    expect(22.5 < (LATER - due_of(soon)).total_seconds() / 3600 < 23.1, "a wrong delay", soon)
+    client.ask("produce_batch", namespace="/b", data=numbers(1001), delay=7200)
+    expect_equal(waiting(client, "/b"), numbers(1001), "timers on two pages")
+    expect_equal(waiting(client, "/a/*", "id"), [soon["timer"], large["timer"]])
+    expect_equal(waiting(client, "/a/*", "cut"), [False, True])
+    whole = client.ask("timer", id=large["timer"])
+    found = whole["namespace"], due_of(whole), whole["text"], whole["cut"]
+    expect_equal(found, ("/a/large", LATER, "x" * 2000, False))
+    expect_equal([client.ask("cancel_timer", id=soon["timer"]) for _ in range(2)], [True, True])
+    client.fails("NotFound", "timer", id=soon["timer"])
+    expect_equal(waiting(client, "/a/*", "id"), [large["timer"]])
+    client.fails("BadRequest", "produce", namespace="/c", data="x", delay=11 * 366 * 86400)
+    client.fails("BadRequest", "timers", pattern="/a/**b")
+
+    times = {"delay": 0}, {"at": "1970-01-01T00:00:00Z"}, {"delay": 0.2}
+    ids = [client.ask("produce", namespace="/c", data="x", **each)["timer"] for each in times]
+    fired = client.send("consume", patterns=["/c"], follow=True, limit=3).items()
+    expect_equal([client.ask("cancel_timer", id=id) for id in ids], [False] * 3, "late cancels")
+    stored = [(event["id"], event["attributes"]["timer"]) for event in node.events()]
+    expect_equal(stored, [(event["id"], id) for event, id in zip(fired, ids)], "all events")
+
+
+@scenario
+def sets_and_cancels_timers_in_transactions(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    parts = [
+        {"namespace": "/order", "events": ["placed"], "expect": 0},
+        {"namespace": "/timeout", "events": ["expired"], "at": AT},
+        {"namespace": "/mail", "events": ["thanks"], "delay": 0},
+    ]
+    _, timeout, mail = client.ask("transact", parts=parts)["parts"]
+    expect_equal(due_of(timeout), LATER, "the due time")
+    client.send("consume", patterns=["/mail"], follow=True, limit=1).items()
+    parts = [
+        {"namespace": "/order", "events": ["paid"], "expect": 0},
+        {"namespace": "/timeout", "cancel": timeout["timer"]},
+        {"namespace": "/mail", "cancel": mail["timer"]},
+    ]
+    client.fails("VersionConflict", "transact", parts=parts)
+    expect_equal(waiting(client), ["expired"], "timers after a conflict")
+    parts[0]["expect"] = 1
+    _, *cancels = client.ask("transact", parts=parts)["parts"]
+    expect_equal([each["cancelled"] for each in cancels], [True, False])
+    expect_equal((waiting(client), texts(node, "/*")), ([], ["placed", "thanks", "paid"]))
+
+
+@scenario
+def sets_a_timer_once_and_cancels_it_truly_if_the_answer_is_lost(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    with AnswerCutter(node, 0) as cutter:
+
+        def ask_twice(do, **arguments):
+            cuts = cutter.cuts
+            answer = Client(package, cutter, node).ask(do, **arguments)
+            expect(cutter.cuts > cuts, "no answer was lost")
+            return answer
+
+        first = ask_twice("produce", namespace="/a", data="1", delay=3600)
+        second = ask_twice("produce", namespace="/a", data="2", at=AT)
+        ask_twice("transact", parts=[{"namespace": "/a", "events": ["3"], "at": AT}])
+        expect_equal(waiting(client), numbers(3))
+        ids = waiting(client, field="id")
+        expect_equal([first["timer"], second["timer"]], ids[:2], "the ids in the repeats")
+        expect_equal(ask_twice("cancel_timer", id=ids[0]), True)
+        alone, beside = ({"namespace": "/a", "cancel": id} for id in ids[1:])
+        expect_equal(ask_twice("transact", parts=[alone])["parts"][0]["cancelled"], True)
+        repeat = ask_twice("transact", parts=[{"namespace": "/b", "events": ["paid"]}, beside])
+    expect_equal((repeat["repeated"], repeat["parts"]), (True, []), "a repeat has no results")
+    expect_equal((waiting(client), texts(node, "/*")), ([], ["paid"]))
+    expect_equal(client.ask("cancel_timer", id=ids[2]), True, "the result of a further cancel")
+
+
+@scenario
+def parks_a_job_at_once(folder, package):
+    node = Server(folder)
+    subscribe(node, "mail", "--attempts", "0")
+    client = Client(package, node)
+    for way in "call", "handler":
+        node.produce("/mail", way)
+        expect_equal(work(client, "mail", park=way, stop_after=1), [(way, 1)])
+    parked = functools.partial(node.events, "-n", "/$weir/parked/mail")
+    wait_until(lambda: len(parked()) == 2, "the parked copies")
+    found = [(event["data"], event["attributes"]["reason"]) for event in parked()]
+    expect_equal(found, [("call", "hopeless"), ("handler", "hopeless")])
+
+
+@scenario
+def pauses_a_subscription_and_limits_its_rate(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+
+    def expect_state(paused, rate):
+        for state in client.ask("state", name="mail"), shown(node, "mail"):
+            expect_equal((state["paused"], state["rate"]), (paused, rate), "paused, and the rate")
+
+    client.ask("subscribe", name="mail", patterns=["/mail"])
+    expect_state(False, None)
+    client.ask("pause", name="mail", paused=True)
+    client.ask("limit_rate", name="mail", per_minute=1)
+    client.ask("subscribe", name="mail", patterns=["/mail"])
+    expect_state(True, "1/1m")
+    node.produce("/mail", *numbers(3))
+    expect_equal(work(client, "mail", idle=0.3), [], "jobs during the pause")
+    client.ask("pause", name="mail", paused=False)
+    expect_equal(work(client, "mail", stop_after=1), [("1", 1)])
+    expect_equal(work(client, "mail", idle=0.3), [], "further jobs in that minute")
+    client.ask("limit_rate", name="mail", per_minute=0)
+    expect_state(False, None)
+    expect_equal(work(client, "mail", stop_after=2), [("2", 1), ("3", 1)])
+    client.fails("NotFound", "pause", name="missing", paused=True)
+    client.fails("NotFound", "state", name="missing")
+
+
+@scenario
+def selects_any_of_several_values_and_warns_of_demanding_all(folder, package):
+    node = Server(folder)
+    for type in "abc":
+        node.produce("/a", type, options=(f"--attr=type={type}", "--attr=shop=north"))
+    node.produce("/a", "south", options=("--attr=type=a", "--attr=shop=south"))
+    selection = {"patterns": ["/a"], "attributes": {"shop": ["north"]}, "any_attributes": EITHER}
+    client = Client(package, node)
+    for options in {}, {"follow": True, "limit": 2}:
+        events = client.send("consume", **selection, **options).items()
+        expect_equal([event["text"] for event in events], ["a", "c"], f"events with {options}")
+    client.ask("subscribe", name="a", **selection)
+    expect_equal(work(client, "a", stop_after=2), [("a", 1), ("c", 1)])
+    mistake = "BadRequest" if package == "go" else "WeirError" if package == "java" else "Mistake"
+    client.fails(mistake, "consume", patterns=["/a"], any_attributes={"type": []})
+
+    warning = "must have all the given values"
+    expect(warning not in client.process.stderr.text(), "a needless warning")
+    expect_equal(client.send("consume", patterns=["/a"], attributes=EITHER).items(), [])
+    client.process.stderr.wait_line(warning)
+    other = Client(package, node)
+    other.ask("subscribe", name="both", patterns=["/a"], attributes=EITHER)
+    other.process.stderr.wait_line(warning)
+
+
+@slow_test
+def a_node_of_1_1_0_is_too_old_for_timers_and_the_newer_options_of_queues(folder):
+    node = Server(folder, start=False)
+    node.program = released.Programs("a123281b").server
+    node.start()
+    for package in PACKAGES:
+        subscribe(node, package)
+        (id,) = node.produce(f"/{package}", "job")
+        client = Client(package, node)
+        plain = {"namespace": "/a", "events": ["x"]}
+        for do, arguments in (
+            ("produce", {"namespace": "/a", "data": "x", "delay": 0}),
+            ("produce", {"namespace": "/a", "data": "x", "at": AT}),
+            ("transact", {"parts": [plain | {"delay": 0}]}),
+            ("transact", {"parts": [plain | {"at": AT}]}),
+            ("transact", {"parts": [plain, {"namespace": "/a", "cancel": id}]}),
+            ("timers", {"pattern": "/**"}),
+            ("timer", {"id": id}),
+            ("cancel_timer", {"id": id}),
+            ("pause", {"name": package, "paused": True}),
+            ("limit_rate", {"name": package, "per_minute": 1}),
+            ("consume", {"patterns": ["/**"], "any_attributes": EITHER, "follow": True}),
+            ("subscribe", {"name": "new", "patterns": ["/**"], "any_attributes": EITHER}),
+            ("work", {"subscription": package, "park": "call", "stop_after": 1}),
+        ):
+            client.send(do, **arguments)
+            if do == "work":
+                client.take("item")
+            line = client.line()
+            detail = line.get("detail", "")
+            is_clear = "too old" in detail and detail.endswith("upgrade weir on all nodes")
+            expect(line.get("error") == "WeirError" and is_clear, f"{package}: {do}", line)
+        state = client.ask("state", name=package)
+        expect(not state.get("paused") and not state.get("rate"), "a wrong state", state)
+    expect_equal(texts(node, "/a"), [], "stored events")
+    ask(node, "GET", "/subscriptions/new", status=404)
 
 
 main()

@@ -6,7 +6,7 @@ import { readFile } from "node:fs/promises";
 import { createInterface } from "node:readline";
 import { pipeline } from "node:stream/promises";
 import {
-  Aggregate, Append, Check, LeaseLost, NewEvent, Trim, Weir, WeirError, patternOf,
+  Aggregate, Append, Cancel, Check, LeaseLost, NewEvent, Park, Trim, Weir, WeirError, patternOf,
 } from "../../../../clients/js/src/index.js";
 import { compilePattern } from "../../../../clients/js/src/pattern.js";
 
@@ -40,14 +40,22 @@ function withdrawal(balance, amount, raises) {
 
 const outcome = (produced) => produced && { number: produced.number, repeated: produced.repeated };
 
-function partOf({ namespace, events, expect, ...bound }) {
+const timerOf = (delay, at) => ({ delay: milliseconds(delay), at: at && new Date(at) });
+const rowOf = ({ id, namespace, due, text, cut }) => ({ id, namespace, due, text, cut });
+
+function partOf({ namespace, events, expect, delay, at, cancel, ...bound }) {
+  if (cancel) {
+    return new Cancel(namespace, cancel);
+  }
   if (Object.keys(bound).length > 0) {
     return new Trim(namespace, bound);
   }
   const eventOf = ({ data, ...options }) => new NewEvent(data, options);
   const list = events?.map((each) => (typeof each === "object" ? eventOf(each) : each));
   const options = expect === undefined ? {} : { expect };
-  return list ? new Append(namespace, list, options) : new Check(namespace, options);
+  return list
+    ? new Append(namespace, list, { ...options, ...timerOf(delay, at) })
+    : new Check(namespace, options);
 }
 
 const account = (snapshots, applied = [], name = undefined) => new Aggregate({
@@ -57,20 +65,41 @@ const account = (snapshots, applied = [], name = undefined) => new Aggregate({
   snapshots,
 });
 
+function parkInHandler(subscription) {
+  const stop = new AbortController();
+  return weir.handle(subscription, (job) => {
+    print({ item: { text: job.text, attempt: job.attempt } });
+    stop.abort();
+    throw new Park("hopeless");
+  }, { signal: stop.signal });
+}
+
 const commands = {
-  async produce({ namespace, hex = "", data = bytesOf(hex), ...options }) {
-    const { id, number = null, repeated } = await weir.produce(namespace, data, options);
-    return { id, number, repeated };
+  async produce({ namespace, hex = "", data = bytesOf(hex), delay, at, ...options }) {
+    const produced = await weir.produce(namespace, data, { ...options, ...timerOf(delay, at) });
+    return { number: null, ...produced };
   },
 
-  async produce_batch({ namespace, hex, data = hex.map(bytesOf), ...options }) {
-    const { id, count } = await weir.produceBatch(namespace, data, options);
+  async produce_batch({ namespace, hex, data = hex.map(bytesOf), delay, ...options }) {
+    const all = { ...options, ...timerOf(delay) };
+    const { id, count } = await weir.produceBatch(namespace, data, all);
     return { id, count };
   },
 
+  async timers({ pattern }) {
+    const rows = [];
+    for await (const timer of weir.timers(pattern)) {
+      rows.push(rowOf(timer));
+    }
+    return rows;
+  },
+
+  timer: async ({ id }) => rowOf(await weir.timer(id)),
+  cancel_timer: ({ id }) => weir.cancelTimer(id),
+
   async consume({ patterns, gone, ...options }) {
     const onGone = gone ? () => print({ item: { gone: true } }) : undefined;
-    const events = weir.consume(patterns, { ...options, onGone });
+    const events = weir.consume(patterns, { ...optionsOf(options), onGone });
     for await (const { id, namespace, attributes, data, cursor } of events) {
       const [text, hex] = ["utf8", "hex"].map((form) => Buffer.from(data).toString(form));
       print({ item: { id, namespace, attributes, text, hex, cursor } });
@@ -79,11 +108,21 @@ const commands = {
 
   subscribe: ({ name, patterns, ...options }) => weir.subscribe(name, patterns, optionsOf(options)),
   change: ({ name, ...options }) => weir.setSubscription(name, optionsOf(options)),
+  pause: ({ name, paused }) => weir.setSubscription(name, { paused }),
+  limit_rate: ({ name, per_minute: jobs }) =>
+    weir.setSubscription(name, { rate: jobs ? `${jobs}/60s` : "none" }),
+  state: ({ name }) => weir.subscription(name),
 
-  async work({ subscription, batch, idle, hold, reply, once, fail = 0, delay, stop_after }) {
+  async work({ subscription, batch, idle, hold, reply, once, fail = 0, delay, stop_after, park }) {
+    if (park === "handler") {
+      return parkInHandler(subscription);
+    }
     let count = 0;
     for await (const job of weir.work(subscription, { batch, idle: milliseconds(idle) })) {
       print({ item: { id: job.id, text: job.text, attempt: job.attempt } });
+      if (park) {
+        return job.park({ reason: "hopeless" });
+      }
       if (hold) {
         await input.next();
       }

@@ -6,6 +6,7 @@ usage: adapter.py blocking|asyncio|uvloop URL...
 import asyncio
 import contextlib
 import dataclasses
+import datetime
 import inspect
 import json
 import math
@@ -21,7 +22,7 @@ from weir._patterns import matches
 
 
 def say(**line):
-    print(json.dumps(line), flush=True)
+    print(json.dumps(line, default=datetime.datetime.isoformat), flush=True)
 
 
 async def result(value):
@@ -38,16 +39,36 @@ async def items(iterable):
             yield item
 
 
-async def produce(client, namespace, data=None, hex=None, **options):
+def time_of(text):
+    return text and datetime.datetime.fromisoformat(text)
+
+
+async def produce(client, namespace, data=None, hex=None, at=None, **options):
     data = data if hex is None else bytes.fromhex(hex)
-    produced = await result(client.produce(namespace, data, **options))
-    return {"id": produced.id, "number": produced.number, "repeated": produced.repeated}
+    produced = await result(client.produce(namespace, data, at=time_of(at), **options))
+    return dataclasses.asdict(produced)
 
 
 async def produce_batch(client, namespace, data=None, hex=None, **options):
     data = data if hex is None else list(map(bytes.fromhex, hex))
     produced = await result(client.produce_batch(namespace, data, **options))
     return {"id": produced.id, "count": produced.count}
+
+
+def row_of(timer):
+    return {key: getattr(timer, key) for key in ("id", "namespace", "due", "text", "cut")}
+
+
+async def timers(client, pattern):
+    return [row_of(timer) async for timer in items(client.timers(pattern))]
+
+
+async def timer(client, id):
+    return row_of(await result(client.timer(id)))
+
+
+async def cancel_timer(client, id):
+    return await result(client.cancel_timer(id))
 
 
 async def consume(client, patterns, gone=False, **options):
@@ -65,9 +86,24 @@ async def change(client, name, **options):
     await result(client.set_subscription(name, **options))
 
 
-async def handle_job(job, hold=False, reply=False, once=True, fail=0, delay=None):
+async def pause(client, name, paused):
+    await change(client, name, paused=paused)
+
+
+async def limit_rate(client, name, per_minute):
+    await change(client, name, rate=f"{per_minute}/60s" if per_minute else "none")
+
+
+async def state(client, name):
+    return await result(client.subscription(name))
+
+
+async def handle_job(job, hold=False, reply=False, once=True, fail=0, delay=None, park=None):
     """Fails the first `fail` attempts. With `hold`, it waits for a line of input first."""
     say(item={"id": job.id, "text": job.text, "attempt": job.attempt})
+    if park:
+        await result(job.park("hopeless"))
+        return
     if hold:
         await asyncio.to_thread(sys.stdin.readline)
     if reply and job.text == "fail":
@@ -127,13 +163,15 @@ async def withdraw(client, namespace, amount, raises=False, key=None):
     return outcome(await result(client.update(namespace, decide, key=key)))
 
 
-def part_of(namespace, events=None, expect=None, **bound):
+def part_of(namespace, events=None, expect=None, delay=None, at=None, cancel=None, **bound):
+    if cancel:
+        return weir.Cancel(namespace, cancel)
     if bound:
         return weir.Trim(namespace, **bound)
     if events is None:
         return weir.Check(namespace, expect)
     events = [weir.NewEvent(**each) if isinstance(each, dict) else each for each in events]
-    return weir.Append(namespace, events, expect)
+    return weir.Append(namespace, events, expect, delay=delay, at=time_of(at))
 
 
 async def transact(client, parts, key=None):

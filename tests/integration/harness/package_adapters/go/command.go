@@ -25,17 +25,23 @@ type command struct {
 	Batches, Count, Size, Concurrency             int
 
 	Data, Hex, Events, Patterns list
-	Attributes                  map[string]string
+	Attributes                  attributes
 	Expect, Keep                *uint64
 	Parts                       []command
 	Attempts                    *int
 	Idle                        seconds
 	Delay                       *seconds
 
-	StopAfter     int      `json:"stop_after"`
-	AckWait       seconds  `json:"ack_wait"`
-	RetryDelay    *seconds `json:"retry_delay"`
-	RetryDelayMax seconds  `json:"retry_delay_max"`
+	ID, Pattern, Cancel, Park string
+	At                        *time.Time
+	Paused                    bool
+
+	AnyAttributes attributes `json:"any_attributes"`
+	PerMinute     int        `json:"per_minute"`
+	StopAfter     int        `json:"stop_after"`
+	AckWait       seconds    `json:"ack_wait"`
+	RetryDelay    *seconds   `json:"retry_delay"`
+	RetryDelayMax seconds    `json:"retry_delay_max"`
 }
 
 type seconds float64
@@ -54,12 +60,24 @@ func (l *list) UnmarshalJSON(b []byte) error {
 	return json.Unmarshal(b, (*[]string)(l))
 }
 
+type attributes map[string]list
+
+func (a attributes) converted() weir.Attributes {
+	all := weir.Attributes{}
+	for name, values := range a {
+		all[name] = values
+	}
+	return all
+}
+
 func (c command) run(ctx context.Context) (any, error) {
 	switch c.Do {
 	case "produce":
 		p, err := c.client.Produce(ctx, c.Namespace, c.events()[0].Data, c.options()...)
 		number := orNull(p.Number, p.Number != 0)
-		return object{"id": p.ID, "number": number, "repeated": p.Repeated}, err
+		return object{
+			"id": p.ID, "number": number, "repeated": p.Repeated, "timer": p.Timer, "due": p.Due,
+		}, err
 	case "produce_batch":
 		p, err := c.client.ProduceBatch(ctx, c.Namespace, c.events(), c.options()...)
 		return object{"id": p.ID, "count": p.Count}, err
@@ -77,8 +95,27 @@ func (c command) run(ctx context.Context) (any, error) {
 	case "transact":
 		return c.transact(ctx)
 	case "subscribe":
-		config := weir.SubscriptionConfig{Name: c.Name, Patterns: c.Patterns, Delivery: c.delivery()}
-		return nil, c.client.Subscribe(ctx, config)
+		return nil, c.client.Subscribe(ctx, weir.SubscriptionConfig{
+			Name: c.Name, Patterns: c.Patterns, Delivery: c.delivery(),
+			Attributes: c.Attributes.converted(), AnyAttributes: c.AnyAttributes.converted(),
+		})
+	case "pause":
+		if c.Paused {
+			return nil, c.client.PauseSubscription(ctx, c.Name)
+		}
+		return nil, c.client.ResumeSubscription(ctx, c.Name)
+	case "limit_rate":
+		return nil, c.client.LimitRate(ctx, c.Name, cmp.Or(c.PerMinute, weir.Unlimited), time.Minute)
+	case "state":
+		state, err := c.client.Subscription(ctx, c.Name)
+		return object{"paused": state.Paused, "rate": orNull(state.Rate, state.Rate != "")}, err
+	case "timers":
+		return c.timers(ctx)
+	case "timer":
+		timer, err := c.client.Timer(ctx, c.ID)
+		return rowOf(timer), err
+	case "cancel_timer":
+		return c.client.CancelTimer(ctx, c.ID)
 	case "change":
 		return nil, c.client.UpdateSubscription(ctx, c.Name, c.delivery())
 	case "work":
@@ -89,6 +126,23 @@ func (c command) run(ctx context.Context) (any, error) {
 		return c.benchRead(ctx)
 	}
 	panic("unknown command " + c.Do)
+}
+
+func rowOf(t weir.Timer) object {
+	return object{
+		"id": t.ID, "namespace": t.Namespace, "due": t.Due, "text": string(t.Data), "cut": t.Cut,
+	}
+}
+
+func (c command) timers(ctx context.Context) ([]object, error) {
+	rows := []object{}
+	for timer, err := range c.client.Timers(ctx, weir.TimersConfig{Pattern: c.Pattern}) {
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, rowOf(timer))
+	}
+	return rows, nil
 }
 
 func orNull(value any, ok bool) any {
@@ -118,7 +172,12 @@ func (c command) expectation() weir.Expectation {
 func (c command) options() []weir.ProduceOption {
 	options := []weir.ProduceOption{weir.WithKey(c.Key), weir.WithExpect(c.expectation())}
 	for name, value := range c.Attributes {
-		options = append(options, weir.WithAttribute(name, value))
+		options = append(options, weir.WithAttribute(name, value...))
+	}
+	if c.Delay != nil {
+		options = append(options, weir.WithDelay(c.Delay.duration()))
+	} else if c.At != nil {
+		options = append(options, weir.WithTime(*c.At))
 	}
 	return options
 }
@@ -142,6 +201,7 @@ func (c command) consume(ctx context.Context) error {
 	config := weir.ReadConfig{
 		Patterns: c.Patterns, Follow: c.Follow, From: c.Start,
 		Limit: c.Limit, Last: c.Last, Latest: c.Latest,
+		Attributes: c.Attributes.converted(), AnyAttributes: c.AnyAttributes.converted(),
 	}
 	if c.Gone {
 		config.OnGone = func(weir.Removal) { say(object{"item": object{"gone": true}}) }
@@ -183,8 +243,16 @@ func (c command) transact(ctx context.Context) (any, error) {
 	tx := weir.Transaction{Key: c.Key}
 	for _, p := range c.Parts {
 		switch {
+		case p.Cancel != "":
+			tx.Parts = append(tx.Parts, weir.Cancel(p.Namespace, p.Cancel))
 		case p.Events != nil:
-			tx.Parts = append(tx.Parts, weir.Append(p.Namespace, p.expectation(), p.events()...))
+			part := weir.Append(p.Namespace, p.expectation(), p.events()...)
+			if p.Delay != nil {
+				part = part.After(p.Delay.duration())
+			} else if p.At != nil {
+				part = part.At(*p.At)
+			}
+			tx.Parts = append(tx.Parts, part)
 		case p.Keep != nil:
 			tx.Parts = append(tx.Parts, weir.TrimKeep(p.Namespace, *p.Keep))
 		default:
@@ -195,7 +263,10 @@ func (c command) transact(ctx context.Context) (any, error) {
 	parts := []object{}
 	for i, p := range committed.Parts {
 		version := orNull(p.Version, c.Parts[i].Expect != nil)
-		parts = append(parts, object{"count": p.Count, "version": version})
+		parts = append(parts, object{
+			"count": p.Count, "version": version,
+			"timer": p.Timer, "due": p.Due, "cancelled": p.Cancelled,
+		})
 	}
 	return object{"repeated": committed.Repeated, "parts": parts}, err
 }
@@ -210,6 +281,9 @@ func (c command) work(ctx context.Context) error {
 			defer stop()
 		}
 		say(object{"item": object{"id": job.ID, "text": string(job.Data), "attempt": job.Attempt}})
+		if c.Park != "" {
+			return weir.Park(errors.New("hopeless"))
+		}
 		if c.Hold {
 			if err := input.Decode(new(any)); err != nil {
 				return err

@@ -11,6 +11,7 @@ import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.HexFormat;
@@ -28,13 +29,16 @@ import weir.client.EventReader;
 import weir.client.Expect;
 import weir.client.Job;
 import weir.client.NewEvent;
+import weir.client.ParkException;
 import weir.client.Part;
 import weir.client.ProduceOptions;
 import weir.client.Produced;
 import weir.client.ReadOptions;
 import weir.client.SubscriptionOptions;
+import weir.client.SubscriptionState;
 import weir.client.UpdateOptions;
 import weir.client.VersionConflictException;
+import weir.client.WaitingTimer;
 import weir.client.WeirClient;
 import weir.client.WeirException;
 import weir.client.Worker;
@@ -52,6 +56,7 @@ final class Adapter {
   private final String namespace;
   private Worker worker;
   private int handled;
+  private WeirException refusal; // of a park
 
   private Adapter(WeirClient client, JsonNode command) {
     this.client = client;
@@ -96,9 +101,9 @@ final class Adapter {
     switch (text("do")) {
       case "consume" -> consume();
       case "work" -> work();
-      case "subscribe" ->
-          client.subscribe(
-              text("name"), SubscriptionOptions.matching(patterns()).delivery(delivery()));
+      case "subscribe" -> subscribe();
+      case "pause" -> pause();
+      case "limit_rate" -> limitRate();
       case "change" -> client.changeSubscription(text("name"), delivery());
       case "bench_produce" -> produceBatches();
       default -> {
@@ -118,12 +123,61 @@ final class Adapter {
                       .update(namespace, events -> List.of(NewEvent.json(events.size() + 1)))
                       .orElseThrow())
               .retain("number");
+      case "timers" -> client.timers(text("pattern")).map(Adapter::row).toList();
+      case "timer" -> row(client.timer(text("id")));
+      case "cancel_timer" -> client.cancelTimer(text("id"));
+      case "state" -> state();
       case "withdraw" -> withdraw();
       case "transact" -> transact();
       case "bench_read" ->
           client.read(namespace).stream().mapToLong(event -> event.text().length()).sum();
       default -> throw new UnsupportedOperationException(text("do"));
     };
+  }
+
+  private void subscribe() {
+    var options = SubscriptionOptions.matching(patterns()).delivery(delivery());
+    for (var attribute : command.path("attributes").properties()) {
+      for (String value : strings(attribute.getValue())) {
+        options = options.attribute(attribute.getKey(), value);
+      }
+    }
+    for (var any : command.path("any_attributes").properties()) {
+      options = options.anyAttribute(any.getKey(), strings(any.getValue()).toArray(String[]::new));
+    }
+    client.subscribe(text("name"), options);
+  }
+
+  private void pause() {
+    if (flag("paused")) {
+      client.pauseSubscription(text("name"));
+    } else {
+      client.resumeSubscription(text("name"));
+    }
+  }
+
+  private void limitRate() {
+    if (integer("per_minute") > 0) {
+      client.limitRate(text("name"), integer("per_minute"), Duration.ofMinutes(1));
+    } else {
+      client.removeRateLimit(text("name"));
+    }
+  }
+
+  private JsonNode state() {
+    SubscriptionState state = client.subscription(text("name"));
+    return JSON.createObjectNode()
+        .put("paused", state.isPaused())
+        .put("rate", state.rate().orElse(null));
+  }
+
+  private static JsonNode row(WaitingTimer timer) {
+    return JSON.createObjectNode()
+        .put("id", timer.id())
+        .put("namespace", timer.namespace())
+        .put("due", timer.due().toString())
+        .put("text", timer.text())
+        .put("cut", timer.isCut());
   }
 
   private JsonNode produce() {
@@ -142,8 +196,14 @@ final class Adapter {
     options = set(options, "key", (o, value) -> o.key(value.asText()));
     options = set(options, "expect", (o, value) -> o.expect(Expect.version(value.asLong())));
     options = set(options, "replicas", (o, value) -> o.replicas(value.asInt()));
+    options = set(options, "delay", (o, value) -> o.delay(seconds(value)));
+    options = set(options, "at", (o, value) -> o.at(Instant.parse(value.asText())));
     Produced produced = client.produce(namespace, options, events);
-    return outcome(produced).put("id", produced.id()).put("count", produced.count());
+    return outcome(produced)
+        .put("id", produced.id())
+        .put("count", produced.count())
+        .put("timer", produced.timer().orElse(null))
+        .put("due", produced.due().map(Instant::toString).orElse(null));
   }
 
   private void produceBatches() {
@@ -161,6 +221,14 @@ final class Adapter {
     options = flag("follow") ? options.follow() : options;
     options = flag("latest") ? options.latest() : options;
     options = flag("gone") ? options.onGone(removal -> say("item", Map.of("gone", true))) : options;
+    for (var attribute : command.path("attributes").properties()) {
+      for (String value : strings(attribute.getValue())) {
+        options = options.attribute(attribute.getKey(), value);
+      }
+    }
+    for (var any : command.path("any_attributes").properties()) {
+      options = options.anyAttribute(any.getKey(), strings(any.getValue()).toArray(String[]::new));
+    }
     try (EventReader reader = client.read(options)) {
       for (Event event : reader) {
         say(
@@ -197,7 +265,13 @@ final class Adapter {
     ObjectNode answer = JSON.createObjectNode().put("repeated", committed.repeated());
     var results = answer.putArray("parts");
     for (var part : committed.parts()) {
-      results.addObject().put("count", part.count()).put("version", orNull(part.version()));
+      results
+          .addObject()
+          .put("count", part.count())
+          .put("version", orNull(part.version()))
+          .put("timer", part.timer().orElse(null))
+          .put("due", part.due().map(Instant::toString).orElse(null))
+          .put("cancelled", part.cancelled());
     }
     return answer;
   }
@@ -205,13 +279,20 @@ final class Adapter {
   private static Part partOf(JsonNode part) {
     String name = part.get("namespace").asText();
     Expect expect = Expect.version(part.path("expect").asLong());
+    if (part.has("cancel")) {
+      return Part.cancel(name, part.get("cancel").asText());
+    }
     if (!part.has("events")) {
       return part.has("keep")
           ? Part.trimToLast(name, part.get("keep").asLong())
           : Part.check(name, expect);
     }
     var events = strings(part.get("events")).stream().map(NewEvent::text).toList();
-    return part.has("expect") ? Part.append(name, events, expect) : Part.append(name, events);
+    Part all = part.has("expect") ? Part.append(name, events, expect) : Part.append(name, events);
+    if (part.has("at")) {
+      return all.at(Instant.parse(part.get("at").asText()));
+    }
+    return part.has("delay") ? all.delay(seconds(part.get("delay"))) : all;
   }
 
   private DeliveryOptions delivery() {
@@ -229,10 +310,28 @@ final class Adapter {
     set(builder, "idle", (b, value) -> b.stopWhenIdle(seconds(value)));
     worker = builder.build(this::handle);
     worker.run();
+    if (refusal != null) {
+      throw refusal;
+    }
+  }
+
+  private void park(Job job) {
+    worker.stop();
+    if (text("park").equals("handler")) {
+      throw new ParkException("hopeless");
+    }
+    try {
+      job.park("hopeless");
+    } catch (WeirException e) {
+      refusal = e;
+    }
   }
 
   private void handle(Job job) throws IOException {
     say("item", item(job.event()).put("attempt", job.attempt()));
+    if (command.has("park")) {
+      park(job);
+    }
     if (flag("hold")) {
       IN.readLine();
     }

@@ -1,12 +1,14 @@
 //! Runs the commands of package_client.py with the Rust package. Usage: adapter URL...
 
 use std::collections::BTreeMap;
-use std::time::Duration;
-use std::{env, fs, future, io, iter};
+use std::time::{Duration, SystemTime};
+use std::{env, fmt, fs, future, io, iter};
 
 use futures_util::{StreamExt, TryStreamExt};
 use serde_json::{Value, json};
-use weir::{Client, ErrorKind, Event, NewEvent, Part, Settings, Start};
+use tracing::field::Field;
+use tracing::span::{Attributes, Id, Record};
+use weir::{Client, ErrorKind, Event, NewEvent, Part, Settings, Start, Timer};
 
 type Failure = Box<dyn std::error::Error>;
 type Outcome = Result<Value, Failure>;
@@ -43,6 +45,41 @@ fn seconds(value: &Value) -> Option<Duration> {
     value.as_f64().map(Duration::from_secs_f64)
 }
 
+fn time(value: &Value) -> Option<SystemTime> {
+    value.as_str().map(|text| humantime::parse_rfc3339(text).unwrap())
+}
+
+fn time_text(time: SystemTime) -> String {
+    humantime::format_rfc3339_millis(time).to_string()
+}
+
+/// Returns the values of each key.
+fn lists(value: &Value) -> impl Iterator<Item = (&String, impl Iterator<Item = &str>)> {
+    value.as_object().into_iter().flatten().map(|(key, values)| (key, texts(values)))
+}
+
+/// Prints the package's warnings.
+struct Warnings;
+
+impl tracing::Subscriber for Warnings {
+    fn enabled(&self, metadata: &tracing::Metadata<'_>) -> bool {
+        *metadata.level() <= tracing::Level::WARN
+    }
+
+    fn event(&self, event: &tracing::Event<'_>) {
+        event.record(&mut |field: &Field, value: &dyn fmt::Debug| eprintln!("{field}: {value:?}"));
+    }
+
+    fn new_span(&self, _: &Attributes<'_>) -> Id {
+        Id::from_u64(1)
+    }
+
+    fn record(&self, _: &Id, _: &Record<'_>) {}
+    fn record_follows_from(&self, _: &Id, _: &Id) {}
+    fn enter(&self, _: &Id) {}
+    fn exit(&self, _: &Id) {}
+}
+
 fn from_hex(hex: &str) -> Vec<u8> {
     (0..hex.len()).step_by(2).map(|at| u8::from_str_radix(&hex[at..at + 2], 16).unwrap()).collect()
 }
@@ -66,16 +103,54 @@ async fn produce(client: &Client, command: &Value) -> Outcome {
     for (key, value) in command["attributes"].as_object().into_iter().flatten() {
         produce = produce.attribute(key, text(value));
     }
-    let weir::Produced { id, number, repeated, count, .. } = produce
+    let weir::Produced { id, number, repeated, count, timer, due, .. } = produce
+        .with(seconds(&command["delay"]), weir::Produce::delay)
+        .with(time(&command["at"]), weir::Produce::at)
         .with(command["key"].as_str(), weir::Produce::key)
         .with(command["expect"].as_u64(), weir::Produce::expect_version)
         .await?;
-    Ok(json!({"id": id, "number": number, "repeated": repeated, "count": count}))
+    Ok(json!({
+        "id": id,
+        "number": number,
+        "repeated": repeated,
+        "count": count,
+        "timer": timer,
+        "due": due.map(time_text),
+    }))
+}
+
+fn row_of(Timer { id, namespace, due, data, cut, .. }: Timer) -> Value {
+    let text = String::from_utf8_lossy(&data);
+    json!({"id": id, "namespace": namespace, "due": time_text(due), "text": text, "cut": cut})
+}
+
+async fn timers(client: &Client, command: &Value) -> Outcome {
+    let rows = client.timers(text(&command["pattern"])).stream().map_ok(row_of);
+    Ok(rows.try_collect::<Vec<_>>().await?.into())
+}
+
+/// Returns the state of a subscription, after the change that the command names.
+async fn state(client: &Client, command: &Value) -> Outcome {
+    let name = text(&command["name"]);
+    let state = match (command["paused"].as_bool(), count(&command["per_minute"])) {
+        (Some(true), _) => client.pause_subscription(name).await?,
+        (Some(false), _) => client.resume_subscription(name).await?,
+        (_, Some(0)) => client.remove_rate_limit(name).await?,
+        (_, Some(jobs)) => client.limit_rate(name, jobs, Duration::from_secs(60)).await?,
+        (None, None) => client.subscription(name).await?,
+    };
+    Ok(json!({"paused": state.paused, "rate": state.rate}))
 }
 
 async fn consume(client: &Client, command: &Value) -> Outcome {
-    let mut events = client
-        .read(texts(&command["patterns"]))
+    let mut read = client.read(texts(&command["patterns"]));
+    for (key, values) in lists(&command["attributes"]) {
+        read = values.fold(read, |read, value| read.attribute(key, value));
+    }
+    for (key, values) in lists(&command["any_attributes"]) {
+        read = read.any_attribute(key, values);
+    }
+    let mut events = read
         .when(&command["follow"], weir::Read::follow)
         .when(&command["latest"], weir::Read::latest)
         .when(&command["gone"], |read| read.on_gone(|_| say(json!({"gone": true}))))
@@ -121,7 +196,11 @@ async fn update(client: &Client, command: &Value) -> Outcome {
 fn part_of(part: &Value) -> Part {
     let (namespace, version) = (text(&part["namespace"]), part["expect"].as_u64());
     match (part.get("events"), count(&part["keep"])) {
-        (Some(all), _) => Part::append(namespace, texts(all)).with(version, Part::expect_version),
+        (Some(all), _) => Part::append(namespace, texts(all))
+            .with(version, Part::expect_version)
+            .with(seconds(&part["delay"]), Part::delay)
+            .with(time(&part["at"]), Part::at),
+        _ if part["cancel"].is_string() => Part::cancel(namespace, text(&part["cancel"])),
         (None, Some(keep)) => Part::trim_to_last(namespace, keep),
         (None, None) => Part::check(namespace, version.expect("a version")),
     }
@@ -130,7 +209,15 @@ fn part_of(part: &Value) -> Part {
 async fn transact(client: &Client, command: &Value) -> Outcome {
     let transact = client.transact(command["parts"].as_array().unwrap().iter().map(part_of));
     let done = transact.with(command["key"].as_str(), weir::Transact::key).await?;
-    let parts = done.parts.iter().map(|part| json!({"count": part.count, "version": part.version}));
+    let parts = done.parts.iter().map(|part| {
+        json!({
+            "count": part.count,
+            "version": part.version,
+            "timer": part.timer,
+            "due": part.due.map(time_text),
+            "cancelled": part.cancelled,
+        })
+    });
     Ok(json!({"repeated": done.repeated, "parts": Value::from_iter(parts)}))
 }
 
@@ -143,10 +230,18 @@ async fn subscribe_or_change(client: &Client, command: &Value) -> Outcome {
         retry_delay: seconds(&command["retry_delay"]),
         retry_delay_max: seconds(&command["retry_delay_max"]),
     };
-    match command.get("patterns") {
-        Some(patterns) => client.subscribe(name, texts(patterns)).settings(settings).await?,
-        None => client.change_subscription(name, settings).await?,
+    let Some(patterns) = command.get("patterns") else {
+        client.change_subscription(name, settings).await?;
+        return Ok(Value::Null);
     };
+    let mut subscribe = client.subscribe(name, texts(patterns)).settings(settings);
+    for (key, values) in lists(&command["attributes"]) {
+        subscribe = values.fold(subscribe, |subscribe, value| subscribe.attribute(key, value));
+    }
+    for (key, values) in lists(&command["any_attributes"]) {
+        subscribe = subscribe.any_attribute(key, values);
+    }
+    subscribe.await?;
     Ok(Value::Null)
 }
 
@@ -166,6 +261,7 @@ async fn work(client: &Client, command: &Value) -> Outcome {
             job.reply(job.text()?.to_uppercase()).await?;
         }
         let settled = match seconds(&command["delay"]) {
+            _ if command["park"].is_string() => job.park("hopeless").await,
             _ if Some(job.attempt()) > count(&command["fail"]) => job.ack().await,
             Some(delay) => job.nack_with_delay("failed", delay).await,
             None => job.nack("failed").await,
@@ -202,6 +298,10 @@ async fn run(client: &Client, command: &Value) -> Outcome {
         "increment" | "withdraw" => update(client, command).await,
         "transact" => transact(client, command).await,
         "subscribe" | "change" => subscribe_or_change(client, command).await,
+        "pause" | "limit_rate" | "state" => state(client, command).await,
+        "timers" => timers(client, command).await,
+        "timer" => Ok(row_of(client.timer(text(&command["id"])).await?)),
+        "cancel_timer" => Ok(client.cancel_timer(text(&command["id"])).await?.into()),
         "work" => work(client, command).await,
         "bench_produce" => bench_produce(client, command).await,
         "bench_read" => bench_read(client, command).await,
@@ -227,6 +327,7 @@ fn report(failure: &Failure) -> Value {
 // The only thread blocks between commands, so pooled connections go stale unnoticed.
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> Result<(), Failure> {
+    tracing::subscriber::set_global_default(Warnings)?;
     let client = Client::builder(env::args().skip(1))
         .timeout(Duration::from_secs_f64(env::var("ADAPTER_TIMEOUT")?.parse()?))
         .with(env::var("WEIR_TOKEN").ok(), weir::ClientBuilder::token)

@@ -5,6 +5,7 @@ defmodule Adapter do
   @classes ~w(bad_request denied not_found gone conflict version_conflict lease_lost
               unavailable unknown_outcome)a
   @durations ~w(ack_wait retry_delay retry_delay_max idle delay)a
+  @selections [:attributes, :any_attributes]
   @settings ~w(attempts ack_wait concurrency retry_delay retry_delay_max)a
 
   def main(urls) do
@@ -30,14 +31,24 @@ defmodule Adapter do
 
   defp arguments(object) do
     for {name, value} <- object, value != nil, key = String.to_atom(name), into: %{} do
-      {key, if(key in @durations, do: round(value * 1000), else: value)}
+      {key, argument(key, value)}
     end
   end
+
+  defp argument(key, seconds) when key in @durations, do: round(seconds * 1000)
+  defp argument(:at, text), do: elem(DateTime.from_iso8601(text), 1)
+  defp argument(_key, value), do: value
+
+  defp plain(%DateTime{} = time), do: DateTime.to_iso8601(time)
+  defp plain(%_{} = struct), do: plain(Map.from_struct(struct))
+  defp plain(%{} = map), do: Map.new(map, fn {key, value} -> {key, plain(value)} end)
+  defp plain(list) when is_list(list), do: Enum.map(list, &plain/1)
+  defp plain(value), do: value
 
   defp answer(command) do
     case run(command.do, command) do
       :ok -> %{ok: nil}
-      {:ok, value} -> %{ok: value}
+      {:ok, value} -> %{ok: plain(value)}
       {:error, error} -> failure(error)
     end
   rescue
@@ -58,21 +69,37 @@ defmodule Adapter do
 
   defp run("produce", args) do
     data = args[:data] || unhex(args.hex)
-    Weir.produce(@client, args.namespace, data, opts(args, [:key, :expect, :attributes]))
+    Weir.produce(@client, args.namespace, data, opts(args, ~w(key expect attributes delay at)a))
   end
 
   defp run("produce_batch", args) do
     events = args[:data] || Enum.map(args.hex, &unhex/1)
-    Weir.produce_batch(@client, args.namespace, events, opts(args, [:key, :expect]))
+    Weir.produce_batch(@client, args.namespace, events, opts(args, [:key, :expect, :delay]))
   end
 
   defp run("consume", args) do
     own = [from: args[:start], on_gone: if(args[:gone], do: :continue, else: :fail)]
 
     @client
-    |> Weir.stream(args.patterns, own ++ opts(args, [:follow, :limit, :last, :latest]))
+    |> Weir.stream(
+      args.patterns,
+      own ++ opts(args, [:follow, :limit, :last, :latest | @selections])
+    )
     |> Enum.each(&say(%{item: item(&1)}))
   end
+
+  defp run("timers", args), do: {:ok, Enum.map(Weir.timers(@client, args.pattern), &row/1)}
+
+  defp run("timer", args),
+    do: with({:ok, timer} <- Weir.timer(@client, args.id), do: {:ok, row(timer)})
+
+  defp run("cancel_timer", args), do: Weir.cancel_timer(@client, args.id)
+  defp run("state", args), do: Weir.subscription_state(@client, args.name)
+  defp run("pause", args), do: Weir.change_subscription(@client, args.name, paused: args.paused)
+
+  defp run("limit_rate", %{name: name, per_minute: jobs}),
+    do:
+      Weir.change_subscription(@client, name, rate: if(jobs > 0, do: "#{jobs}/60s", else: :none))
 
   defp run("pattern_of", args), do: {:ok, Weir.pattern_of(args.namespace)}
   defp run("increment", args), do: Weir.update(@client, args.namespace, &{:ok, [length(&1) + 1]})
@@ -95,7 +122,13 @@ defmodule Adapter do
     do: Weir.transact(@client, Enum.map(args.parts, &part(arguments(&1))), opts(args, [:key]))
 
   defp run("subscribe", args),
-    do: Weir.create_subscription(@client, args.name, args.patterns, opts(args, @settings))
+    do:
+      Weir.create_subscription(
+        @client,
+        args.name,
+        args.patterns,
+        opts(args, @settings ++ @selections)
+      )
 
   defp run("change", args),
     do: Weir.change_subscription(@client, args.name, opts(args, @settings))
@@ -142,9 +175,11 @@ defmodule Adapter do
     if args[:reply], do: {:ok, _} = Weir.reply(subscription, job, String.upcase(job.data))
 
     result =
-      if job.attempt <= Map.get(args, :fail, 0),
-        do: Weir.nack(subscription, job, [reason: "failed"] ++ opts(args, [:delay])),
-        else: Weir.ack(subscription, job)
+      cond do
+        args[:park] -> Weir.park(subscription, job, reason: "hopeless")
+        job.attempt > Map.get(args, :fail, 0) -> Weir.ack(subscription, job)
+        true -> Weir.nack(subscription, job, [reason: "failed"] ++ opts(args, [:delay]))
+      end
 
     case result do
       {:error, error} when error.reason != :lease_lost -> result
@@ -152,12 +187,18 @@ defmodule Adapter do
     end
   end
 
-  defp part(%{events: events, expect: version} = part),
-    do: {:append, part.namespace, events, expect: version}
+  defp part(%{events: events} = part) do
+    case opts(part, [:expect, :delay, :at]) do
+      [] -> {:append, part.namespace, events}
+      opts -> {:append, part.namespace, events, opts}
+    end
+  end
 
-  defp part(%{events: events} = part), do: {:append, part.namespace, events}
+  defp part(%{cancel: timer} = part), do: {:cancel, part.namespace, timer}
   defp part(%{keep: count} = part), do: {:trim, part.namespace, keep: count}
   defp part(part), do: {:check, part.namespace, part[:expect]}
+
+  defp row(timer), do: Map.put(Map.take(timer, [:id, :namespace, :due, :cut]), :text, timer.data)
 
   defp item(%Weir.Removal{}), do: %{gone: true}
 
