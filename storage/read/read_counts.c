@@ -19,6 +19,11 @@ struct counting {
     struct chunk_list removals;
 };
 
+static bool stands_before(struct disk_iterator *iterator, struct bytes key)
+{
+    return disk_iterator_is_valid(iterator) && bytes_compare(disk_iterator_key(iterator), key) < 0;
+}
+
 // 1 if the chunk is listed, else 0; ERR_*.
 static int is_listed(struct chunk_list *list, const struct chunk_place *place)
 {
@@ -28,8 +33,11 @@ static int is_listed(struct chunk_list *list, const struct chunk_place *place)
     event_id_encode_key((struct event_id){.counter = place->first, .actor = place->actor},
                         bytes + SYSTEM_PREFIX_LENGTH);
     struct bytes key = bytes_of(bytes, sizeof bytes);
-    if (!list->is_placed ||
-        (disk_iterator_is_valid(iterator) && bytes_compare(disk_iterator_key(iterator), key) < 0)) {
+    // Timers list many chunks, and each seek may decompress a large neighbour, such as a vote.
+    if (list->is_placed && stands_before(iterator, key)) {
+        disk_iterator_next(iterator);
+    }
+    if (!list->is_placed || stands_before(iterator, key)) {
         disk_iterator_seek(iterator, key);
         list->is_placed = true;
     }
