@@ -21,12 +21,6 @@
 
 // --- What other loops read ---------------------------------------------------------------------
 
-static uint32_t active_members(const struct cluster *cluster)
-{
-    uint32_t active = replica_active_count(cluster->replica);
-    return active > 0 ? active : 1;
-}
-
 static void wake_services(struct node *node)
 {
     for (uint32_t i = 0; i < node->services_max; i++) {
@@ -105,7 +99,8 @@ static uint32_t members_now(struct cluster *cluster)
         instant_reached(cluster->members_due, cluster->service->now)) {
         cluster->members_counted = count;
         cluster->members_due = instant_add(cluster->service->now, duration_ms(MEMBERS_COUNTED_MS));
-        atomic_store(&cluster->node->view.members, active_members(cluster));
+        uint32_t active = replica_active_count(cluster->replica);
+        atomic_store(&cluster->node->view.members, active > 0 ? active : 1);
         cluster_publish_alarms(cluster);
         cluster_share_alarms(cluster);
         cluster_update_cursor_gate(cluster);
@@ -263,10 +258,6 @@ static void arm(struct cluster *cluster)
     due = instant_earlier(due, cluster->upgrade_until);
     due = instant_earlier(due, cluster->names.due);
     due = instant_earlier(due, timer_watch_deadline(cluster->timer_watch));
-    uint64_t firing_ms = leader_deadline_ms(cluster->leader);
-    if (firing_ms != UINT64_MAX) {
-        due = instant_earlier(due, instant_add(now, duration_ms((int64_t)firing_ms)));
-    }
     if (cluster->comparison.phase == COMPARISON_ASKING) {
         due = instant_earlier(due, cluster->comparison.until);
     }
@@ -364,7 +355,6 @@ void cluster_turn(struct cluster *cluster)
             break; // it stays due
         }
     }
-    timer_watch_turn(cluster->timer_watch);
     cluster_resign_if_due(cluster);
     cluster_router_hand_over(cluster);
     cluster_run_leader(cluster);

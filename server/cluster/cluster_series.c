@@ -6,6 +6,7 @@
 #include <assert.h>
 
 #include "server/cluster/cluster_state.h"
+#include "server/cluster/timer_watch.h"
 #include "server/numbered/leader.h"
 
 enum {
@@ -48,6 +49,9 @@ void cluster_want_series(struct cluster *cluster)
 void cluster_run_leader(struct cluster *cluster)
 {
     struct series_driver *series = &cluster->series;
+    if (timer_watch_turn(cluster->timer_watch)) {
+        cluster_want_series(cluster);
+    }
     for (int i = 0; i < ROUNDS_PER_TURN_MAX; i++) {
         leader_turn(cluster->leader);
         if (!series->has_proposal) {

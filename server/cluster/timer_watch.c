@@ -9,7 +9,6 @@
 #include <stdlib.h>
 
 #include "replication/series_status.h"
-#include "server/cluster/cluster_series.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/leader.h"
 #include "server/retention/retention.h"
@@ -88,17 +87,6 @@ static void look_soon(struct timer_watch *watch)
     watch->next_look = instant_earlier(watch->next_look, soon);
 }
 
-// After a restore or a seal, only a numbered request would open the next series.
-static void ask_for_series(struct timer_watch *watch)
-{
-    struct series_status series;
-    cluster_series(watch->cluster, &series);
-    if (series.phase == SERIES_ABSENT) {
-        cluster_want_series(watch->cluster);
-        look_soon(watch);
-    }
-}
-
 void timer_watch_read(struct cluster *cluster)
 {
     struct timer_watch *watch = cluster->timer_watch;
@@ -128,26 +116,39 @@ static void publish_counts(const struct cluster *cluster)
     atomic_store_explicit(&view->timers_fired, counts.fired, memory_order_relaxed);
 }
 
-void timer_watch_turn(struct timer_watch *watch)
+bool timer_watch_turn(struct timer_watch *watch)
 {
     struct cluster *cluster = watch->cluster;
     if (cluster->is_over || !store_has_timers(cluster->node->store)) {
-        return;
+        return false;
     }
     publish_counts(cluster);
     if (!watch->is_reading && instant_reached(watch->next_look, cluster->service->now)) {
         watch->next_look = instant_add(cluster->service->now, duration_ms(LOOK_MS));
         read_if_needed(watch);
     }
-    if (watch->next_due_ms != TIMER_NONE_DUE) {
-        ask_for_series(watch);
+    if (watch->next_due_ms == TIMER_NONE_DUE) {
+        return false;
     }
+    struct series_status series;
+    replica_series(cluster->replica, &series);
+    if (series.phase == SERIES_ABSENT) {
+        look_soon(watch);
+    }
+    return series.phase == SERIES_ABSENT;
 }
 
 struct instant timer_watch_deadline(const struct timer_watch *watch)
 {
-    bool is_looking = !watch->is_reading && store_has_timers(watch->cluster->node->store);
-    return is_looking ? watch->next_look : INSTANT_NEVER;
+    const struct cluster *cluster = watch->cluster;
+    bool is_looking = !watch->is_reading && store_has_timers(cluster->node->store);
+    struct instant look = is_looking ? watch->next_look : INSTANT_NEVER;
+    uint64_t firing_ms = leader_deadline_ms(cluster->leader);
+    if (firing_ms == UINT64_MAX) {
+        return look;
+    }
+    struct instant firing = instant_add(cluster->service->now, duration_ms((int64_t)firing_ms));
+    return instant_earlier(look, firing);
 }
 
 // --- The alarm ---------------------------------------------------------------------------------
@@ -155,10 +156,10 @@ struct instant timer_watch_deadline(const struct timer_watch *watch)
 static void find_cause(struct cluster *cluster, uint64_t now_ms, struct reason *cause_out)
 {
     struct series_status series;
-    cluster_series(cluster, &series);
+    replica_series(cluster->replica, &series);
     const uint64_t timer_time_ms = retention_time(cluster->retention);
     if (series.phase == SERIES_ABSENT || series.phase == SERIES_LEADERLESS || series.lacks_space) {
-        cluster_series_why_not(cluster, cause_out);
+        replica_series_why_not(cluster->replica, cause_out);
     } else if (series.phase != SERIES_FOLLOWING && cluster->series.log.is_full) {
         reason_set(cause_out, 0, "the leader's disk is full; free some space");
     } else if (timer_time_ms == 0) {
@@ -178,7 +179,7 @@ static void find_cause(struct cluster *cluster, uint64_t now_ms, struct reason *
 
 void timer_watch_raise_alarm(const struct timer_watch *watch, struct alarm_set *set)
 {
-    if (watch->overdue_ms <= ALARM_MS && watch->position_ms == 0) {
+    if (watch->cluster->is_over || (watch->overdue_ms <= ALARM_MS && watch->position_ms == 0)) {
         return;
     }
     const uint64_t now_ms = retention_majority_time(watch->cluster->retention);

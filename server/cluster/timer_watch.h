@@ -1,5 +1,5 @@
 // Watches the timers on every node, also where no leader exists: raises the alarm for overdue
-// timers, and asks for a series if timers wait without one.
+// timers, and notices timers that wait without a series.
 #pragma once
 
 #include "proto/base/err.h"
@@ -13,8 +13,11 @@ struct timer_watch;
 int timer_watch_new(struct cluster *cluster, struct timer_watch **watch_out) MUST_CHECK;
 void timer_watch_free(struct timer_watch *watch); // its read must have returned; NULL is fine
 
-// It also publishes the metrics of timers.
-void timer_watch_turn(struct timer_watch *watch);
+// It also publishes the metrics of timers. Returns true if the caller must ask for a series: after
+// a restore or a seal, only a numbered request would open the next one.
+bool timer_watch_turn(struct timer_watch *watch);
+
+// Returns when timers need the next turn, for the watch or for the leader.
 struct instant timer_watch_deadline(const struct timer_watch *watch);
 
 // Takes back the read of READ_OF_TIMERS.

@@ -9,7 +9,6 @@
 // member. If the clock is over a day ahead, nothing expires for an hour.
 
 #include "proto/base/planted.h"
-#include "replication/series_status.h"
 #include "server/retention/retention_state.h"
 
 enum {
@@ -217,6 +216,7 @@ void retention_start_clock(struct retention *retention)
     // A node that has always been alone may not be among the members.
     *trusted = (struct clock_reading){store_last_timestamp(node->store, node_actor(node)),
                                       retention->service->now};
+    uint64_t series_ms = 0;
     for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
         struct replica_member member;
         replica_member_at(retention->replica, i, &member);
@@ -225,12 +225,10 @@ void retention_start_clock(struct retention *retention)
             (trusted->wall_ms == 0 || last_ms < trusted->wall_ms)) {
             trusted->wall_ms = last_ms;
         }
+        series_ms = member.is_series && member.state != MEMBER_GONE ? last_ms : series_ms;
     }
-    struct series_status series;
-    replica_series(retention->replica, &series);
-    if (series.actor != 0 && !has_other_members(retention)) {
-        uint64_t last_ms = store_last_timestamp(node->store, series.actor);
-        trusted->wall_ms = last_ms > trusted->wall_ms ? last_ms : trusted->wall_ms;
+    if (series_ms > trusted->wall_ms && !has_other_members(retention)) {
+        trusted->wall_ms = series_ms;
     }
 }
 

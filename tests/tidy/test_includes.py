@@ -80,7 +80,7 @@ TABLE = {
     + ["proto/text/json_members.h", "proto/text/parse.h"]  # the positions of incoming links
     + ["replication/replica.h", "replication/fitness.h"],  # for the links that the cluster passes
     "server/numbered": MODEL
-    + ["storage/store.h", "storage/row_lookup.h"]
+    + ["storage/store.h", "storage/row_lookup.h", "storage/timers_query.h"]
     + ["replication/series_status.h", "server/session/"],
     "server/retention": MODEL
     + ["storage/store.h", "storage/removal/expired.h", "replication/replica.h", "server/session/"]
@@ -91,6 +91,7 @@ TABLE = {
     "server/cluster": MODEL
     + [
         "storage/store.h",
+        "storage/timers_query.h",
         "storage/identity.h",
         "replication/fitness.h",
         "replication/replica.h",
