@@ -210,9 +210,6 @@ static int judge_transaction(struct leader *leader, struct round_draft *round,
         leader_parts_judge(leader, request)) {
         return judge_steps(leader, round, request);
     }
-    if (request->has_timers && request->verdict.outcome != OUTCOME_CONFLICT) {
-        leader_timers_repeat(request);
-    }
     request_move(leader, request, &round->requests);
     return 0;
 }

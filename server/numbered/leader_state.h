@@ -275,9 +275,6 @@ int leader_steps_apply(struct leader *leader, struct leader_request *request) MU
 // repeated. Returns false if the request must wait for a read.
 bool leader_timers_judge(struct leader *leader, struct leader_request *request);
 
-// Gives a repeated transaction the results of its cancels.
-void leader_timers_repeat(struct leader_request *request);
-
 // Returns the bytes that the slot needs in addition to the request's events.
 size_t leader_timers_room(const struct leader_request *request);
 

@@ -89,18 +89,6 @@ bool leader_timers_judge(struct leader *leader, struct leader_request *request)
     return is_known;
 }
 
-// The first attempt has left each of these timers cancelled, or had come too late for it.
-void leader_timers_repeat(struct leader_request *request)
-{
-    for (uint32_t i = 0; i < request->steps_count; i++) {
-        const struct leader_step *step = &request->plan[i];
-        if (step->step.kind == PART_CANCEL) {
-            const struct step_result result = {.number = step->row->timer.is_cancelled};
-            step_result_encode(&result, request->results + (size_t)i * STEP_RESULT_LENGTH);
-        }
-    }
-}
-
 size_t leader_timers_room(const struct leader_request *request)
 {
     size_t bytes = SLOT_SWITCH_BYTES; // before the notes

@@ -280,7 +280,7 @@ START_TEST(a_target_with_plain_events_refuses_a_numbered_timer_but_not_its_firin
 }
 END_TEST
 
-START_TEST(a_repeat_gets_the_first_timer_and_the_results_of_its_cancels)
+START_TEST(a_repeat_gets_the_first_timer_and_no_results)
 {
     struct leader_fixture *fixture = begin();
     const struct event_id fired = set(fixture, timer_at("/a", 1));
@@ -290,7 +290,8 @@ START_TEST(a_repeat_gets_the_first_timer_and_the_results_of_its_cancels)
     for (size_t i = 0; i < 2; i++) {
         submit(fixture, &attempts[i], "key", parts, 3);
         fixture_settle(fixture);
-        ck_assert(result_of(&attempts[i], 1).number == 1 && result_of(&attempts[i], 2).number == 0);
+        ck_assert_uint_eq(result_of(&attempts[i], 1).number, i == 0);
+        ck_assert_uint_eq(result_of(&attempts[i], 2).number, 0);
     }
     const struct produce_verdict *repeat = &attempts[1].request.verdict;
     ck_assert(repeat->outcome == OUTCOME_REPEATED && repeat->time_ms == 0);
@@ -579,7 +580,7 @@ int main(void)
     suite_add(suite, the_parts_of_a_transaction_keep_consecutive_ids_and_a_cancel_follows_them);
     suite_add(suite, a_failed_expectation_sets_and_cancels_nothing);
     suite_add(suite, a_target_with_plain_events_refuses_a_numbered_timer_but_not_its_firing);
-    suite_add(suite, a_repeat_gets_the_first_timer_and_the_results_of_its_cancels);
+    suite_add(suite, a_repeat_gets_the_first_timer_and_no_results);
     suite_add(suite, a_timer_is_never_set_below_the_running_cycle_or_the_position);
     suite_add(suite, a_cycle_waits_until_the_log_holds_the_newest_timer);
     suite_add(suite, a_cancel_says_whether_the_timer_will_never_fire);
