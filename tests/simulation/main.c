@@ -32,8 +32,8 @@ static void usage(FILE *out)
 {
     fputs("usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
           "[--trace-id ID]\n"
-          "                  [--plain | --numbered | --forgetting | --dialogue] [--rare]\n"
-          "                  [--plant NAME] [--list-plants]\n\n"
+          "                  [--plain | --numbered | --forgetting | --timers | --dialogue]\n"
+          "                  [--rare] [--plant NAME] [--list-plants]\n\n"
           "Runs simulated clusters; the seed decides everything that happens.\n\n"
           "  --seed N        one seed\n"
           "  --seeds A..B    one after the other, up to the first violation\n"
@@ -48,6 +48,7 @@ static void usage(FILE *out)
           "  --plain         without numbered clients, which three seeds of four have otherwise\n"
           "  --numbered      short runs with numbered clients, and faults that aim at the voters\n"
           "  --forgetting    short runs that remove events; otherwise one seed of five does\n"
+          "  --timers        runs as with --numbered or --forgetting, and a client of timers\n"
           "  --dialogue      only the exact dialogue with a healthy cluster, which ends many runs\n"
           "  --rare          print how many seeds reach each rare situation; fail below 1 %\n"
           "  --plant NAME    with this bug planted\n"
@@ -208,14 +209,23 @@ static int list_plants(void)
 }
 
 static const struct option OPTIONS[] = {
-    {"seed", required_argument, NULL, 's'},     {"seeds", required_argument, NULL, 'S'},
-    {"hours", required_argument, NULL, 'H'},    {"nodes", required_argument, NULL, 'n'},
-    {"trace", no_argument, NULL, 't'},          {"plant", required_argument, NULL, 'p'},
-    {"list-plants", no_argument, NULL, 'l'},    {"help", no_argument, NULL, 'h'},
-    {"trace-id", required_argument, NULL, 'i'}, {"apart", no_argument, NULL, 'a'},
-    {"plain", no_argument, NULL, 'P'},          {"numbered", no_argument, NULL, 'N'},
-    {"rare", no_argument, NULL, 'r'},           {"forgetting", no_argument, NULL, 'F'},
-    {"dialogue", no_argument, NULL, 'D'},       {NULL, 0, NULL, 0},
+    {"seed", required_argument, NULL, 's'},
+    {"seeds", required_argument, NULL, 'S'},
+    {"hours", required_argument, NULL, 'H'},
+    {"nodes", required_argument, NULL, 'n'},
+    {"trace", no_argument, NULL, 't'},
+    {"plant", required_argument, NULL, 'p'},
+    {"list-plants", no_argument, NULL, 'l'},
+    {"help", no_argument, NULL, 'h'},
+    {"trace-id", required_argument, NULL, 'i'},
+    {"apart", no_argument, NULL, 'a'},
+    {"plain", no_argument, NULL, 'P'},
+    {"numbered", no_argument, NULL, 'N'},
+    {"rare", no_argument, NULL, 'r'},
+    {"forgetting", no_argument, NULL, 'F'},
+    {"dialogue", no_argument, NULL, 'D'},
+    {"timers", no_argument, NULL, 'T'},
+    {NULL, 0, NULL, 0},
 };
 
 static bool set_seeds(struct command *command, const char *text)
@@ -255,6 +265,9 @@ static bool take_option(struct command *command, int option, const char *argumen
     case 'F':
     case 'D':
         command->kind = option == 'F' ? RUN_FORGETTING : RUN_DIALOGUE;
+        return true;
+    case 'T':
+        command->kind = RUN_TIMERS;
         return true;
     case 'r':
         command->counts_rare = true;

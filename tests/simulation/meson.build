@@ -50,6 +50,7 @@ simulation = executable(
     'checks/check_rescue.c',
     'checks/check_rest.c',
     'checks/check_subscription.c',
+    'checks/check_timers.c',
     'checks/exceptions.c',
     'checks/history.c',
     'checks/ledger.c',
@@ -68,6 +69,7 @@ simulation = executable(
     'checks/series_book.c',
     'checks/stream.c',
     'checks/tap.c',
+    'checks/timer_book.c',
     'checks/voting_watch.c',
     'checks/wanted.c',
     'clients/consumer.c',
@@ -92,6 +94,7 @@ simulation = executable(
     'clients/redis_groups.c',
     'clients/redis_reads.c',
     'clients/remover.c',
+    'clients/timer_client.c',
     'clients/tokens.c',
     'dialogue/dialogue.c',
     'dialogue/dialogue_groups.c',
@@ -155,7 +158,8 @@ foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)
 endforeach
 
-foreach mode, seeds : {'plain': '1..20', 'numbered': '1..300', 'forgetting': '1..100'}
+simulated_modes = {'plain': '1..20', 'numbered': '1..300', 'forgetting': '1..100', 'timers': '1..80'}
+foreach mode, seeds : simulated_modes
   test(mode, simulation, args: ['--' + mode, '--seeds', seeds], suite: 'simulation', timeout: 900)
 endforeach
 

@@ -48,7 +48,7 @@ void access_book_free(struct access_book *book)
 static uint32_t bits_of(const struct rights *rights)
 {
     uint32_t bits = rights->is_admin ? ACCESS_ALL : ACCESS_VALID;
-    for (unsigned i = 0; i < NAMES_COUNT; i++) {
+    for (unsigned i = 0; i < NAMES_UNTIMED; i++) {
         struct bytes name = bytes_of_text(HISTORY_NAMES[i]);
         bits |= (uint32_t)rights_cover_name(&rights->consume, name) << i;
         bits |= (uint32_t)rights_cover_name(&rights->produce, name) << (ACCESS_WRITES + i);
@@ -165,11 +165,11 @@ void access_book_check(const struct access_book *book, const struct machine *mac
         return;
     }
     uint32_t missing = needed & ~access_book_rights(book, machine, hash);
-    for (unsigned i = 0; i < 2 * NAMES_COUNT; i++) {
+    for (unsigned i = 0; i < 2 * NAMES_UNTIMED; i++) {
         if (missing & 1U << i) {
             world_violation(book->world, "access", "m%u lets somebody with %s token %s %s",
                             machine->index, hash ? "a" : "no", i < ACCESS_WRITES ? "read" : "write",
-                            HISTORY_NAMES[i % NAMES_COUNT]);
+                            HISTORY_NAMES[i % NAMES_UNTIMED]);
         }
     }
 }

@@ -24,8 +24,8 @@ void access_book_note_hello(struct access_book *book, unsigned from, unsigned to
 // What a token is good for on a machine that is up: bits of names (HISTORY_NAMES) that it may read,
 // above them of those that it may write, and one that it is valid at all. NULL: no token.
 enum {
-    ACCESS_WRITES = NAMES_COUNT,
-    ACCESS_VALID = 1 << 2 * NAMES_COUNT,
+    ACCESS_WRITES = NAMES_UNTIMED,
+    ACCESS_VALID = 1 << 2 * NAMES_UNTIMED,
     ACCESS_ALL = ACCESS_VALID | (ACCESS_VALID - 1),
 };
 uint32_t access_book_rights(const struct access_book *book, const struct machine *machine,

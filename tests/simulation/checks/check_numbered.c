@@ -155,7 +155,7 @@ static void read_all(struct reading *reading, unsigned machine)
     struct world *world = reading->client.world;
     struct request request = {.kind = REQUEST_SUBSCRIBE, .id = SUBSCRIPTION_ID};
     request.subscribe.end = END_NOW;
-    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+    for (unsigned name = 0; name < NAMES_UNTIMED; name++) {
         if (name >= NAMES_PLAIN || (PARTS_PLAIN_NAMES >> name & 1)) {
             request.subscribe.entries[request.subscribe.entries_count++] =
                 (struct filter_entry){.text = bytes_of_text(HISTORY_NAMES[name]), .is_exact = true};

@@ -49,6 +49,9 @@ static void take_event(struct reader *reader, const struct received_event *event
         return;
     }
     const struct history_produce *produce = &world->history.produces[number];
+    if (name_is_timed(produce->name)) { // check_timers decides how often it may come
+        reader->read[number] = reader->next[number] = 0;
+    }
     uint32_t *last = &reader->writers[produce->writer * world->machines_count + produce->machine];
     uint32_t place = load_be32(data.data + 8);
     if (place < reader->next[number] || place > next_kept(produce, reader->next[number])) {

@@ -32,6 +32,17 @@ struct search {
     unsigned family;
 };
 
+// The SET has the data of its fired event.
+static bool is_firing_erased(const struct search *search, const struct history_event *set)
+{
+    const struct world *world = search->machine->world;
+    const struct timer_ending *ending =
+        timer_book_find_ending(&world->timers, set->timer, search->machine);
+    return ending && version_vector_covers(search->held, ending->id) &&
+           known_removal_takes(search->known, ending->id.actor,
+                               history_find(&world->history, ending->id));
+}
+
 static bool is_erased(const struct search *search, uint16_t actor,
                       const struct history_event *event)
 {
@@ -40,6 +51,7 @@ static bool is_erased(const struct search *search, uint16_t actor,
                                    : NULL;
     return version_vector_covers(search->held, (struct event_id){event->counter, actor}) &&
            (known_removal_takes(search->known, actor, event) ||
+            (event->kind == KIND_TIMER && is_firing_erased(search, event)) ||
             (original && known_removal_takes(search->known, event->was.actor, original)));
 }
 
@@ -145,6 +157,10 @@ static bool is_taken_at(const struct machine *machine, uint16_t actor,
 static bool must_be_gone(const struct machine *machine, uint16_t actor,
                          const struct history_event *event)
 {
+    if (event->kind == KIND_TIMER &&
+        timer_book_find_ending(&machine->world->timers, event->timer, machine)) {
+        return true;
+    }
     if (event->kind == KIND_PARKED && event->removed_ns == 0) {
         const struct history_event *original = history_find(&machine->world->history, event->was);
         return original && original->is_erased &&

@@ -25,6 +25,7 @@ enum exception {
     EXCEPTION_CAUSE_CUT_OFF,
     EXCEPTION_CAUSE_SET_ASIDE,
     EXCEPTION_EFFECT_STORED_AGAIN,
+    EXCEPTION_TIMER_ENDED_IN_LOSS,
     // Needless notices to readers. If several explain a notice, the earlier ones are counted.
     EXCEPTION_NOTICE_POLICY,
     EXCEPTION_NOTICE_RM_BOUND,

@@ -16,9 +16,9 @@
 #include "tests/simulation/harness/world.h"
 
 const char *const HISTORY_NAMES[NAMES_COUNT] = {
-    "/orders/eu/1", "/orders/eu/2", "/orders/us/1", "/orders/us/2", "/users/1",
-    "/users/2",     "/users/3",     "/metrics/cpu", "/metrics/mem", "/log",
-    "plain-name",   "/a/b/c/d/e",   "/orders/eu/n", "/users/n",     "/accounts/7",
+    "/orders/eu/1", "/orders/eu/2", "/orders/us/1", "/orders/us/2", "/users/1",   "/users/2",
+    "/users/3",     "/metrics/cpu", "/metrics/mem", "/log",         "plain-name", "/a/b/c/d/e",
+    "/orders/eu/n", "/users/n",     "/accounts/7",  "/orders/eu/t", "/metrics/t", "/users/t",
 };
 
 void history_init(struct history *history, struct world *world)
@@ -96,6 +96,9 @@ bool history_may_be_superseded(const struct history *history, const struct histo
         kind == KIND_TUNING) {
         return has_barrier(history, &strand->events[index]);
     }
+    if (kind == KIND_TIMER || kind == KIND_CANCEL || kind == KIND_FIRED) {
+        return timer_book_may_sweep(&history->world->timers, &strand->events[index]);
+    }
     if (kind != KIND_CHECKPOINT && kind != KIND_REMOVAL) {
         return false;
     }
@@ -144,7 +147,7 @@ uint32_t history_event_above(const struct history_strand *strand, uint64_t count
     return low;
 }
 
-static uint8_t name_of(struct bytes name)
+uint8_t history_name_of(struct bytes name)
 {
     for (uint8_t i = 0; i < NAMES_COUNT; i++) {
         if (bytes_equal(name, bytes_of_text(HISTORY_NAMES[i]))) {
@@ -209,7 +212,7 @@ struct history_event history_event_read(const struct event *event, uint64_t coun
     struct history_event read = {.counter = counter,
                                  .produce = UINT32_MAX,
                                  .operation = UINT32_MAX,
-                                 .name = name_of(event->name),
+                                 .name = history_name_of(event->name),
                                  .was = event_was(event)};
     if (read.name != NAME_SYSTEM && event->data.length >= EVENT_MARK_LENGTH) {
         read.produce = (uint32_t)load_be64(event->data.data);
@@ -371,10 +374,13 @@ void history_add_chunk(struct history *history, const struct machine *writer,
         *added = history_event_read(&event, header->first + i);
         added->timestamp_ms = header->timestamp_ms;
         removal_book_take(&history->world->removals, writer, strand, header->actor, &event);
+        struct event_id id = {.counter = added->counter, .actor = header->actor};
+        if (added->was.actor == 0) {
+            timer_book_take(&history->world->timers, id, added, &event);
+        }
         if (added->name != NAME_SYSTEM && added->was.actor == 0) {
             check_produce(history, strand, header->actor, added);
         } else if (added->name == NAME_SYSTEM && !strand->is_branch) {
-            struct event_id id = {.counter = added->counter, .actor = header->actor};
             ledgers_take_event(history->world, id, strand->chunks_count - 1, &event);
             access_book_take(history->world->access, id, strand->chunks_count - 1, &event);
             take_retired(history, id, &event);

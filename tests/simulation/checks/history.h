@@ -17,15 +17,26 @@ struct event;
 struct machine;
 struct world;
 
-// The names of plain events come first, and then those of numbered events.
+// The names of plain events come first, then those of numbered events, then the timers' targets.
 enum {
     NAMES_PLAIN = 12,
     NAMES_NUMBERED = 3,
-    NAMES_COUNT = NAMES_PLAIN + NAMES_NUMBERED,
+    NAMES_UNTIMED = NAMES_PLAIN + NAMES_NUMBERED,
+    NAMES_TIMED = 3,
+    NAMES_COUNT = NAMES_UNTIMED + NAMES_TIMED,
+    NAME_TIMED_NUMBERED = NAMES_COUNT - 1,
     NAME_SYSTEM = NAMES_COUNT,
     NAME_KEYED = 9, // a plain name that also gets events with keys
 };
 extern const char *const HISTORY_NAMES[NAMES_COUNT];
+
+// Returns the index of the name, or NAME_SYSTEM.
+uint8_t history_name_of(struct bytes name);
+
+static inline bool name_is_timed(unsigned name)
+{
+    return name >= NAMES_UNTIMED && name < NAMES_COUNT;
+}
 
 // Events carry in their data: the number of their produce and their place in it.
 enum { EVENT_MARK_LENGTH = 12 };
@@ -40,6 +51,9 @@ enum event_kind {
     KIND_RESET,
     KIND_DELETION,
     KIND_TUNING,
+    KIND_TIMER, // a SET
+    KIND_CANCEL,
+    KIND_FIRED,
 };
 
 struct history_event {
@@ -48,6 +62,7 @@ struct history_event {
     uint16_t place;        // in its produce
     uint8_t name;          // NAME_SYSTEM: the system's
     uint8_t name_at_issue; // stays when the event is lost
+    uint8_t target;        // KIND_TIMER
     uint8_t tuned;         // KIND_TUNING: its options
     struct event_id was;   // the id under which it was issued before; actor 0: it was not
     struct event_id now;   // the id under which it is issued again; actor 0: it is not
@@ -58,6 +73,7 @@ struct history_event {
     uint8_t kind;       // enum event_kind
     uint32_t length;    // encoded
     uint32_t removal;   // KIND_REMOVAL: its index in the removal book
+    uint32_t timer;     // KIND_TIMER, KIND_CANCEL: its index in the timer book
     uint32_t operation; // of a numbered client, or UINT32_MAX
     struct event_number number;
     uint64_t subscription;      // the hash of its name, if the event is about one
@@ -130,6 +146,7 @@ struct history_produce {
     uint32_t disk_life;   // likewise
     uint32_t lost_disks;  // of all machines, by then
     uint32_t lost_copies; // disks that were lost or replaced while they had it
+    uint32_t timed;       // if its name is a timers' target: its index in the timer book
     bool is_on_branch;
     bool is_mixed;  // its events have different names
     bool is_judged; // by the leader of a series
@@ -171,7 +188,8 @@ uint32_t history_event_above(const struct history_strand *strand, uint64_t count
 const struct history_chunk *history_chunk_of(const struct history_strand *strand, uint32_t event);
 
 // Whether the event is a checkpoint or a removal that a later one of its writer may replace, or
-// belongs to a generation that a reset or deletion of the cluster's log has ended.
+// belongs to a generation that a reset or deletion of the cluster's log has ended, or is a record
+// of timers that is no longer needed.
 bool history_may_be_superseded(const struct history *history, const struct history_strand *strand,
                                uint32_t index);
 

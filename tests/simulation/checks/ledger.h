@@ -23,7 +23,7 @@ struct lease_worker;
 #define LEDGER_GRACE_NS ((int64_t)1500000000) // what was said has come, if nothing held it up
 
 enum {
-    LEDGER_KEYS_MAX = 16,
+    LEDGER_KEYS_MAX = NAMES_COUNT,
     LEDGER_CONSUMERS_MAX = 4,
     LEDGER_WORKERS_MAX = 3,
     LEDGER_WORKER = LEDGER_CONSUMERS_MAX, // the consumer number of all workers with leases

@@ -9,6 +9,7 @@
 #include "proto/model/glob.h"
 #include "proto/model/member_event.h"
 #include "proto/model/subscription_event.h"
+#include "proto/model/timer.h"
 #include "proto/model/trimmed.h"
 #include "proto/model/ttl.h"
 #include "storage/commit/commit.h"
@@ -122,9 +123,11 @@ bool known_removal_takes(const struct known_removal *known, uint16_t actor,
     uint64_t due_ms = known->removal.due_ms;
     bool is_due = known->removal.is_behind_seals ? event->timestamp_ms < due_ms
                                                  : event->due_ms != 0 && event->due_ms <= due_ms;
-    return (known->names >> event->name & 1) &&
-           (event->name != NAME_SYSTEM || event->kind == KIND_PARKED) &&
-           (known->removal.trimmed.length == 0 || event->number.number > 0) &&
+    bool has_name = event->kind == KIND_TIMER
+                        ? known->targets >> event->target & 1
+                        : (known->names >> event->name & 1) &&
+                              (event->name != NAME_SYSTEM || event->kind == KIND_PARKED);
+    return has_name && (known->removal.trimmed.length == 0 || event->number.number > 0) &&
            (due_ms == 0 || is_due) &&
            position_is_done(&known->removal.position, (struct event_id){event->counter, actor});
 }
@@ -352,6 +355,9 @@ static void take_removal(struct removal_book *book, const struct machine *writer
 {
     memory_must(removal_decode(data, &known.removal));
     known.names = names_matching(&known.removal.names);
+    if (namespace_is_timer(known.removal.names.text)) {
+        known.targets = 1U << history_name_of(timer_target_of(known.removal.names.text));
+    }
     known.may_be_vague = may_be_vague(&known.removal, writer) ||
                          (known.removal.trimmed.length > 0 && trims_to_removed_event(book, &known));
     known.has_sources = details_have_sources(known.removal.details);
@@ -464,7 +470,7 @@ static void check_reissued(const struct machine *writer, const struct history_ev
     }
 }
 
-// Also notes the subscription that the event is about.
+// Also notes the subscription or the target that the event is about.
 static enum event_kind classify_event(const struct event *event, struct event_id id,
                                       struct history_event *added)
 {
@@ -474,6 +480,10 @@ static enum event_kind classify_event(const struct event *event, struct event_id
     }
     if (has_prefix(event->name, PARKED_NAMESPACE)) {
         return KIND_PARKED;
+    }
+    if (namespace_is_timer(event->name)) {
+        added->target = history_name_of(timer_target_of(event->name));
+        return KIND_TIMER;
     }
     if (!namespace_is_subscription(event->name) ||
         subscription_event_decode(event->data, &about) != 0) {
@@ -584,7 +594,10 @@ void removal_book_check_holes(const struct machine *machine, const struct histor
         }
         if (history_may_be_superseded(&machine->world->history, strand, known->event_first + i) ||
             is_replaced_by_rescue(&machine->world->removals, actor, event)) {
-            world_note(machine->world, event->kind == KIND_REMOVAL      ? RARE_REMOVAL_SWEPT
+            world_note(machine->world, event->kind == KIND_REMOVAL ? RARE_REMOVAL_SWEPT
+                                       : event->kind == KIND_TIMER ? RARE_TIMER_SWEPT
+                                       : event->kind == KIND_CANCEL || event->kind == KIND_FIRED
+                                           ? RARE_TIMER_NOTE_SWEPT
                                        : event->kind == KIND_CHECKPOINT ? RARE_CHECKPOINT_SWEPT
                                                                         : RARE_CHANGE_SWEPT);
         } else {
@@ -620,12 +633,15 @@ void removal_book_hold(struct removal_book *book, const struct machine *machine,
             policy->came_ns[machine->index] = book->world->schedule.now.ns;
         }
     }
-    for (uint32_t i = 0; book->removals_count > 0 && i <= known->last - known->first; i++) {
+    for (uint32_t i = 0; (book->removals_count > 0 || gone != 0) && i <= known->last - known->first;
+         i++) {
         const struct history_event *event = &strand->events[known->event_first + i];
         if (event->kind == KIND_REMOVAL) {
             struct known_removal *removal = &book->removals[event->removal];
             removal->came_ns[machine->index] = book->world->schedule.now.ns;
             removal->held_ns[machine->index] = gone >> i & 1 ? 0 : book->world->schedule.now.ns;
+        } else if (event->kind == KIND_TIMER) {
+            book->world->timers.events[event->timer].came_as_hole |= gone >> i & 1;
         } else if ((gone >> i & 1) && event->name != NAME_SYSTEM &&
                    !removal_book_find_held(machine, actor, event, INT64_MAX)) {
             book->hole = (struct event_id){.counter = event->counter, .actor = actor};

@@ -20,7 +20,8 @@ struct known_removal {
     struct version_vector sources; // as in its details
     struct position finished_by;   // likewise: the ids of those generations
     struct removal removal;        // without its names
-    uint32_t names; // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
+    uint32_t names;   // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
+    uint32_t targets; // the same for the names whose timers it erases
     bool is_on_branch;
     bool is_loss;           // the operator has given up a range
     bool may_be_vague;      // it may cause a notice that events may be gone
@@ -70,6 +71,12 @@ struct removal_book {
     struct version_vector given_up; // the end of each actor's last range that was given up
     struct event_id hole; // the last one of the current commit that came without its removal
 };
+
+static inline bool remove_is_unbounded(const struct request_remove *request)
+{
+    return event_id_is_none(request->event) && event_id_is_none(request->before_id) &&
+           request->before_time_ms == 0;
+}
 
 void removal_book_deinit(struct removal_book *book);
 

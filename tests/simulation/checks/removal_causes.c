@@ -42,7 +42,7 @@ struct judging {
 
 static uint64_t true_time_ms(const struct world *world)
 {
-    return world->wall_ms + (uint64_t)(world->schedule.now.ns / 1000000) + CLOCK_SLACK_MS;
+    return world_true_ms(world, world->schedule.now) + CLOCK_SLACK_MS;
 }
 
 // A clock that is ahead may be believed only at the times that sweeping_look notes.
@@ -159,6 +159,19 @@ static bool is_requested(const struct judging *judging, struct event_id id,
                     event_id_compare(id, request->before_id) < 0) &&
                    (request->before_time_ms == 0 ||
                     event->timestamp_ms < request->before_time_ms)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Only an `rm` without a bound erases timers.
+static bool is_target_removed(const struct removal_book *book, const struct history_event *timer)
+{
+    for (uint32_t i = 0; i < book->requests_count; i++) {
+        const struct request_remove *request = &book->requests[i];
+        if (remove_is_unbounded(request) &&
+            bytes_equal(request->name, bytes_of_text(HISTORY_NAMES[timer->target]))) {
             return true;
         }
     }
@@ -323,6 +336,9 @@ static bool has_cause(const struct judging *judging, struct event_id id,
                       const struct history_event *event)
 {
     const struct removal_book *book = judging->book;
+    if (event->kind == KIND_TIMER) {
+        return judging->known->removal.is_erasure && is_target_removed(book, event);
+    }
     if (judging->known->removal.due_ms != 0 && !judging->known->removal.is_behind_seals) {
         world_note(book->world, RARE_TTL_ENDED);
         return event->due_ms <= judging->now_ms;

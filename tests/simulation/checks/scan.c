@@ -1,5 +1,5 @@
-// Only the events of a series are judged, because only they have one order on all nodes. A removed
-// event proves nothing: any node may have lacked it since its removal was written.
+// Only the operations' events in a series are judged, because they have one order on all nodes.
+// A removed event proves nothing: any node may have lacked it since its removal was written.
 #include "tests/simulation/checks/scan.h"
 
 #include <stdlib.h>
@@ -80,7 +80,7 @@ static void take_event(struct scan *scan, struct world *world, const struct rece
         return;
     }
     scan->highest[name] = event->id;
-    if (history_strand(&world->history, event->id.actor)->is_series) {
+    if (history_strand(&world->history, event->id.actor)->is_series && !name_is_timed(name)) {
         scan->ids =
             memory_grow(scan->ids, &scan->ids_capacity, scan->ids_count + 1, sizeof *scan->ids);
         scan->ids[scan->ids_count++] = event->id;

@@ -264,6 +264,16 @@ static bool has_stayed(const struct machine *machine, uint16_t actor,
     return is_held && !chunk->is_lost && (!strand->is_sealed || chunk->last <= strand->seal);
 }
 
+bool series_book_has_stayed(const struct machine *machine, struct event_id id)
+{
+    if (event_id_is_none(id)) {
+        return false;
+    }
+    const struct history_strand *strand = machine->world->history.strands[id.actor];
+    return has_stayed(machine, id.actor,
+                      history_chunk_of(strand, history_event_above(strand, id.counter - 1)));
+}
+
 bool series_book_admits_loss(const struct series_book *book, const struct machine *machine,
                              struct event_id id)
 {

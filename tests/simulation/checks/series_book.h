@@ -76,6 +76,9 @@ void series_book_tear_chunk(struct series_book *book, uint16_t actor, uint16_t s
 // Whether a majority of the voters lost the chunk after this actor's seal, one by a torn log.
 bool series_book_is_torn_off(const struct series_book *book, uint16_t actor);
 
+// Whether the machine has this event of a series, and no seal has cut it off. Accepts the none id.
+bool series_book_has_stayed(const struct machine *machine, struct event_id id);
+
 // Whether the machine lacks this event of a series, and a majority of its voters have lost it.
 bool series_book_admits_loss(const struct series_book *book, const struct machine *machine,
                              struct event_id id);

@@ -6,6 +6,7 @@
 
 #include "proto/model/event.h"
 #include "proto/model/glob.h"
+#include "proto/model/timer.h"
 #include "proto/model/ttl.h"
 #include "tests/simulation/harness/memory.h"
 
@@ -109,7 +110,7 @@ void event_append_attribute(uint32_t produce, uint32_t place, uint64_t ttl_ms, s
     }
 }
 
-// The node's own attributes begin with a dollar sign.
+// The node's own attributes begin with a dollar sign. The timer book checks a timer's id.
 static bool has_attribute(const struct event *event, char value)
 {
     struct bytes rest = event->attributes;
@@ -119,7 +120,8 @@ static bool has_attribute(const struct event *event, char value)
     for (; left > 0; left--) {
         struct attribute attribute;
         memory_must(attributes_next(&rest, &attribute));
-        if (attribute.key.data[0] == '$') {
+        if (attribute.key.data[0] == '$' ||
+            bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_TIMER))) {
             continue;
         }
         if (!bytes_equal(attribute.value, bytes_of(&value, 1))) {

@@ -723,7 +723,7 @@ void redis_clients_look(struct redis_clients *clients, const struct machine *mac
 static struct event_id find_unfinished(struct world *world)
 {
     struct event_id id = {0};
-    for (unsigned name = NAMES_PLAIN; name < NAMES_COUNT && event_id_is_none(id); name++) {
+    for (unsigned name = NAMES_PLAIN; name < NAMES_UNTIMED && event_id_is_none(id); name++) {
         id = redis_groups_find_unfinished(world->redis->groups, (uint8_t)name);
     }
     return id;

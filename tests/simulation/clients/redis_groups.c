@@ -50,7 +50,7 @@ struct redis_groups {
 
 static struct redis_group *group_of(struct redis_groups *groups, uint8_t name)
 {
-    assert(name >= NAMES_PLAIN && name < NAMES_COUNT);
+    assert(name >= NAMES_PLAIN && name < NAMES_UNTIMED);
     return &groups->by_key[name - NAMES_PLAIN];
 }
 

@@ -269,7 +269,7 @@ static void check_removed(struct world *world, const struct answered_read *answe
 void redis_reads_check(const struct redis_reads *reads)
 {
     struct world *world = reads->world;
-    for (unsigned name = NAMES_PLAIN; name < NAMES_COUNT && !world->violation.check; name++) {
+    for (unsigned name = NAMES_PLAIN; name < NAMES_UNTIMED && !world->violation.check; name++) {
         uint32_t count;
         struct event_id *log = redis_entries_list(world->machines[0], (uint8_t)name, &count);
         for (uint32_t i = 0; i < reads->count; i++) {

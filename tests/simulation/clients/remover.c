@@ -68,7 +68,7 @@ static struct request choose_remove(struct remover *remover, const struct machin
     struct request request = {.kind = REQUEST_REMOVE};
     struct event_id id = choose_event(remover, machine);
     uint64_t kind = below(remover, 10);
-    unsigned name = (unsigned)below(remover, NAMES_COUNT);
+    unsigned name = (unsigned)below(remover, world->options.timers ? NAMES_COUNT : NAMES_UNTIMED);
     request.remove.is_now = below(remover, 3) == 0;
     if (kind < 4 && !event_id_is_none(id)) {
         request.remove.event = id;
@@ -244,6 +244,10 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     }
     if (reply->kind == REPLY_REMOVED) {
         removal_book_note_answer(&client->world->removals, &reply->removed);
+    }
+    if (reply->kind == REPLY_REMOVED && remove_is_unbounded(&remover->request.remove)) {
+        timers_check_erased(&client->world->timers, &remover->held,
+                            1U << history_name_of(remover->request.remove.name));
     }
     if (code == WIRE_DISK_FULL && remover->request.kind != REQUEST_NUMBERED) {
         world_violation(client->world, "freed", "m%u refuses to remove events from its full disk",

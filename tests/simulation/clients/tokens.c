@@ -251,7 +251,7 @@ static void take_events(struct visitor *visitor, const struct reply *reply)
     uint32_t names = 0;
     events_init(&events, reply->events, reply->kind == DELIVERY_CHUNKS, &scratch, NULL);
     while (events_next(&events, &event) == 0) {
-        for (unsigned i = 0; i < NAMES_COUNT; i++) {
+        for (unsigned i = 0; i < NAMES_UNTIMED; i++) {
             names |= (uint32_t)bytes_equal(event.fields.name, bytes_of_text(HISTORY_NAMES[i])) << i;
         }
     }

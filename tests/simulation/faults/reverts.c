@@ -5,6 +5,7 @@
 #include "storage/keys.h"
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/clients/numbered_client.h"
+#include "tests/simulation/clients/timer_client.h"
 #include "tests/simulation/faults/admin.h"
 #include "tests/simulation/faults/ambush_state.h"
 #include "tests/simulation/faults/scenario.h"
@@ -206,6 +207,7 @@ static void run_clients(struct world *world, int64_t ms)
     for (unsigned i = 0; i < world->numbered_count; i++) {
         numbered_client_start(world->numbered[i]);
     }
+    timer_client_start(world->timer_client);
     world_pass(world, ms);
 }
 

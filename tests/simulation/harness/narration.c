@@ -26,6 +26,10 @@ struct sentence {
 
 static const struct sentence SENTENCES[] = {
     {"produce", PRODUCE, "a client sends produce $bn, of $cn events, to $am"},
+    {"timer request", DETAIL, "a client sends timer request $bn, with key $cn, to $am"},
+    {"timer answer", DETAIL, "timer request $an gets the answer $bn, with counter $cn"},
+    {"fired", DETAIL, "the timer with counter $an fires as $bn.$cn"},
+    {"cancelled", DETAIL, "the timer with counter $an is cancelled by $bn.$cn"},
     {"acked", PRODUCE, "$am acknowledges produce $bn; its events begin with counter $cn"},
     {"refused", PRODUCE, "$am refuses produce $bn: $ce"},
     {"commit", DETAIL, NULL} /* narrate_events */,
@@ -372,6 +376,7 @@ const char *check_meaning(const char *check)
         {"latest", "a view has the highest event of each namespace, and gets no outdated one"},
         {"numbers", "a read by number is told of exactly the numbers that it does not get"},
         {"redis", "Redis clients get the entries and replies that docs/redis.md promises"},
+        {"timers", "a timer fires once and never early, unless it is cancelled or erased"},
         {"trial", "a cluster notices nothing of a backup of it that is tried"},
         {"transient", "a transient subscription writes no position"},
     };

@@ -378,17 +378,8 @@ static void choose_dialogue(struct options *options, uint64_t seed, unsigned nod
     options->linearizable_reads = chance(&random, 30);
 }
 
-void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
+static void choose_mixed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
 {
-    if (kind == RUN_DIALOGUE) {
-        choose_dialogue(options, seed, nodes);
-        return;
-    }
-    if (kind == RUN_NUMBERED) {
-        choose_voting(options, seed, nodes);
-        choose_clients(options, kind);
-        return;
-    }
     struct random random;
     random_init(&random, seed ^ 0x5eed0f0971035ULL);
     unsigned own = 1 + (unsigned)random_below(&random, 7);
@@ -448,4 +439,24 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
     if (options->nodes > 8 && options->scenario != SCENARIO_FORK) {
         options->faults_ms /= 2;
     }
+}
+
+void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
+{
+    bool has_timers = kind == RUN_TIMERS;
+    if (has_timers) {
+        struct random random;
+        random_init(&random, seed ^ 0x71e4ULL);
+        kind = chance(&random, 50) ? RUN_NUMBERED : RUN_FORGETTING;
+    }
+    if (kind == RUN_DIALOGUE) {
+        choose_dialogue(options, seed, nodes);
+    } else if (kind == RUN_NUMBERED) {
+        choose_voting(options, seed, nodes);
+        choose_clients(options, kind);
+    } else {
+        choose_mixed(options, seed, nodes, kind);
+    }
+    options->timers = has_timers;
+    options->has_dialogue &= !has_timers;
 }

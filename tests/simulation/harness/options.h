@@ -55,13 +55,14 @@ enum run_kind {
     RUN_NUMBERED,   // SCENARIO_VOTING
     RUN_FORGETTING, // short runs that remove events
     RUN_DIALOGUE,   // only the dialogue
+    RUN_TIMERS,     // RUN_NUMBERED or RUN_FORGETTING, with timers
 };
 
 // The option of the command line that chooses it, after a space; or "".
 static inline const char *run_kind_option(enum run_kind kind)
 {
-    static const char *const OPTIONS[] = {"", " --plain", " --numbered", " --forgetting",
-                                          " --dialogue"};
+    static const char *const OPTIONS[] = {
+        "", " --plain", " --numbered", " --forgetting", " --dialogue", " --timers"};
     return OPTIONS[kind];
 }
 
@@ -89,6 +90,7 @@ struct options {
     bool linearizable_reads; // the setting for Redis clients
     bool redis;              // clients (redis_clients.h)
     bool http;               // every second client speaks it (http_gateway.h)
+    bool timers;             // a client sets them (timer_client.h)
     bool latest;             // a client keeps a view (latest_reader.h)
     bool replies;            // writers answer at once to some events that consumers get
     bool is_large;           // many nodes: convergence is measured, there are no faults

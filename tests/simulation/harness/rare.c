@@ -86,6 +86,13 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_FORCED_LEFTOVERS] = "a forced retirement leaves events after a seal",
     [RARE_BACKUP_AHEAD] = "a backup is ahead of its cluster",
     [RARE_LEFTOVER_REMOVED] = "an event after a seal is removed, and not stored again",
+    [RARE_TIMER_FIRED] = "a timer fires",
+    [RARE_TIMER_CANCELLED] = "a cancel comes in time",
+    [RARE_CANCEL_TOO_LATE] = "a cancel comes after the firing",
+    [RARE_TIMER_REPEATED] = "a retry finds a timer by its key",
+    [RARE_TIMER_ERASED] = "a waiting timer is erased",
+    [RARE_TIMER_SWEPT] = "a fired or cancelled timer is swept",
+    [RARE_TIMER_NOTE_SWEPT] = "a CANCEL or FIRED is swept",
 };
 
 void rare_counts_add(struct rare_counts *counts, const struct rare_set *seen)
@@ -99,8 +106,9 @@ void rare_counts_add(struct rare_counts *counts, const struct rare_set *seen)
 bool rare_counts_report(const struct rare_counts *counts, enum run_kind kind)
 {
     bool is_well = true;
-    unsigned end = kind == RUN_FORGETTING ? RARE_COUNT : RARE_LOSS_EXCUSED + 1;
-    for (unsigned i = kind == RUN_FORGETTING ? RARE_LOSS_EXCUSED + 1 : 0; i < end; i++) {
+    const unsigned firsts[] = {0, RARE_LOSS_EXCUSED + 1, RARE_TIMER_FIRED, RARE_COUNT};
+    unsigned group = kind == RUN_TIMERS ? 2 : kind == RUN_FORGETTING ? 1 : 0;
+    for (unsigned i = firsts[group]; i < firsts[group + 1]; i++) {
         double percent = 100.0 * (double)counts->seeds_with[i] / (double)counts->seeds;
         const char *fault = "";
         if (i != RARE_LOSS_EXCUSED && percent < PERCENT_MIN) {

@@ -48,7 +48,7 @@ enum rare {
     RARE_LAST_MEMBER,
     // The checks are weaker in runs with this situation, so it must not be frequent.
     RARE_LOSS_EXCUSED,
-    // The rest occurs only in runs that forget.
+    // These occur only in runs that forget.
     RARE_THIN_RECEIVED,
     RARE_RANGE_RECEIVED,
     RARE_RANGE_CUT,
@@ -90,6 +90,14 @@ enum rare {
     RARE_FORCED_LEFTOVERS,
     RARE_BACKUP_AHEAD,
     RARE_LEFTOVER_REMOVED,
+    // The rest occurs only in runs with timers.
+    RARE_TIMER_FIRED,
+    RARE_TIMER_CANCELLED,
+    RARE_CANCEL_TOO_LATE,
+    RARE_TIMER_REPEATED,
+    RARE_TIMER_ERASED,
+    RARE_TIMER_SWEPT,
+    RARE_TIMER_NOTE_SWEPT,
     RARE_COUNT,
 };
 

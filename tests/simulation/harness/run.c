@@ -23,6 +23,7 @@
 #include "tests/simulation/clients/reader.h"
 #include "tests/simulation/clients/redis_clients.h"
 #include "tests/simulation/clients/remover.h"
+#include "tests/simulation/clients/timer_client.h"
 #include "tests/simulation/clients/tokens.h"
 #include "tests/simulation/dialogue/dialogue.h"
 #include "tests/simulation/faults/admin.h"
@@ -79,6 +80,7 @@ static void start_producers(struct world *world)
     number_reader_start(world->number_reader);
     latest_reader_start(world->latest_reader);
     redis_clients_start(world->redis);
+    timer_client_start(world->timer_client);
 }
 
 static void start_all(struct world *world)
@@ -114,6 +116,7 @@ static void stop_producers(struct world *world)
     number_reader_stop(world->number_reader);
     latest_reader_stop(world->latest_reader);
     redis_clients_stop(world->redis);
+    timer_client_stop(world->timer_client);
 }
 
 static bool is_operated(struct world *world)
@@ -319,7 +322,7 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
         return false;
     }
     check_numbered_is_available(world);
-    if (world->violation.check || !converge(world, &again_ms)) {
+    if (!timers_await_firings(world) || !converge(world, &again_ms)) {
         return false;
     }
     if (world_pass_until(world, check_consumers_are_done, consume_ms, POLL_MS) < 0) {
@@ -382,6 +385,7 @@ static void run_steady(struct world *world)
     int64_t converged_ms;
     if (world->options.scenario == SCENARIO_VOTING) { // these runs are to be cheap
         check_numbered(world);
+        check_timers(world);
         redis_clients_check(world->redis);
         return;
     }
@@ -401,6 +405,7 @@ static void run_steady(struct world *world)
         upgrade_check_done(world);
         check_reading(world);
         check_numbered(world);
+        check_timers(world);
         redis_clients_check(world->redis);
         check_space_returns(world);
     }
@@ -421,10 +426,12 @@ static bool run_long_fault(struct world *world)
         break;
     case LONG_FAULT_UNNOTICED_REVERT:
         check_numbered(world); // the revert excuses nothing that came before it
+        check_timers(world);
         reverts_run_unnoticed(world);
         break;
     case LONG_FAULT_LAST_MEMBER:
         check_numbered(world);
+        check_timers(world);
         reverts_run_last_member(world);
         break;
     }

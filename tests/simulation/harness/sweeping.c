@@ -66,15 +66,15 @@ static void note_node(struct sweeping *sweeping, const struct uuid *node)
 
 void sweeping_start(struct machine *machine)
 {
+    note_node(&machine->sweeping, &machine->identity.node);
+    machine->sweeping.has_met_right_clock = false;
     if (!machine->world->options.forgets) {
         return;
     }
     if (atomic_load(&machine->store->gone->pending_count) > 0) {
         world_note(machine->world, RARE_START_WITH_PENDING);
     }
-    note_node(&machine->sweeping, &machine->identity.node);
     machine->sweeping.is_rebuilding = false;
-    machine->sweeping.has_met_right_clock = false;
     machine->sweeping.step.happen = on_step;
     step_soon(machine);
 }
@@ -133,6 +133,9 @@ void sweeping_look(struct machine *machine)
 {
     struct sweeping *sweeping = &machine->sweeping;
     struct store *store = machine->store;
+    if (machine->world->options.forgets || machine->world->options.timers) {
+        look_at_clock(machine);
+    }
     if (!machine->world->options.forgets) {
         return;
     }
@@ -153,7 +156,6 @@ void sweeping_look(struct machine *machine)
         world_note(machine->world, RARE_NAME_EMPTIED);
     }
     sweeping->is_rebuilding = store->indexer->rebuild.index;
-    look_at_clock(machine);
     branch_follow_rescue(machine);
     if (machine->branch && !machine->branch->is_saved && branch_is_saved(machine)) {
         check_rescue_of(machine);
@@ -165,6 +167,9 @@ void machine_set_clock(struct machine *machine, int64_t offset_ms)
 {
     struct sweeping *sweeping = &machine->sweeping;
     machine->wall_offset_ms = offset_ms;
+    if (-offset_ms > sweeping->behind_ms) {
+        sweeping->behind_ms = -offset_ms;
+    }
     if (offset_ms > sweeping->ahead_ms) {
         sweeping->ahead_life = sweeping->ahead_ms == 0 ? machine->life : sweeping->ahead_life;
         sweeping->ahead_ms = offset_ms;

@@ -18,6 +18,7 @@ struct sweeping {
     bool is_rebuilding;       // the index, at the last look
     int64_t queued_ns;        // since when appends have been waiting for the commit, or 0
     int64_t ahead_ms;         // the most that the wall clock has ever been ahead
+    int64_t behind_ms;        // and behind
     uint32_t ahead_life;      // of the machine, when its clock first went ahead
     bool has_met_right_clock; // since its start: a linked member whose clock was never ahead
     int64_t unconfirmed_ns;   // when it last had no way to know that its clock is ahead

@@ -7,6 +7,7 @@
 #include "tests/simulation/checks/history.h"
 #include "tests/simulation/checks/removal_book.h"
 #include "tests/simulation/checks/series_book.h"
+#include "tests/simulation/checks/timer_book.h"
 #include "tests/simulation/checks/voting_watch.h"
 #include "tests/simulation/harness/network.h"
 #include "tests/simulation/harness/options.h"
@@ -29,6 +30,7 @@ struct numbered_client;
 struct ambush;
 struct remover;
 struct redis_clients;
+struct timer_client;
 
 enum { MESSAGE_KINDS = 128 };
 
@@ -66,6 +68,8 @@ struct world {
     struct ambush *ambush;
     struct removal_book removals;
     struct remover *remover;
+    struct timer_book timers;
+    struct timer_client *timer_client;
     struct rare_set seen;
     uint64_t exceptions; // a bit for each `enum exception` that a checker has used
     struct reader *reader;
@@ -113,6 +117,12 @@ static inline struct instant world_after(const struct world *world, int64_t ns)
 static inline struct instant world_after_ms(const struct world *world, int64_t ms)
 {
     return world_after(world, ms * 1000000);
+}
+
+// The time that a right clock shows at this instant.
+static inline uint64_t world_true_ms(const struct world *world, struct instant at)
+{
+    return world->wall_ms + (uint64_t)(at.ns / 1000000);
 }
 
 // low <= result < high

@@ -15,6 +15,7 @@
 #include "tests/simulation/clients/reader.h"
 #include "tests/simulation/clients/redis_clients.h"
 #include "tests/simulation/clients/remover.h"
+#include "tests/simulation/clients/timer_client.h"
 #include "tests/simulation/clients/tokens.h"
 #include "tests/simulation/faults/admin.h"
 #include "tests/simulation/faults/ambush.h"
@@ -64,7 +65,8 @@ struct world *world_new(const struct options *options, bool is_traced)
     for (unsigned i = 0; i < options->consumers; i++) {
         world->consumers[i] = consumer_new(world, i);
     }
-    world->series.world = world->voting.world = world->removals.world = world;
+    world->series.world = world->voting.world = world->removals.world = world->timers.world = world;
+    world->timer_client = timer_client_new(world);
     world->remover = remover_new(world);
     world->ambush = ambush_new(world);
     world->numbered = memory_new(options->numbered + 1, sizeof *world->numbered);
@@ -100,6 +102,7 @@ void world_free(struct world *world)
     latest_reader_free(world->latest_reader);
     redis_clients_free(world->redis);
     reader_free(world->reader);
+    timer_client_free(world->timer_client);
     remover_free(world->remover);
     tokens_free(world->tokens);
     upkeep_free(world->upkeep);
@@ -118,6 +121,7 @@ void world_free(struct world *world)
     ambush_free(world->ambush);
     series_book_deinit(&world->series);
     removal_book_deinit(&world->removals);
+    timer_book_deinit(&world->timers);
     operations_deinit(&world->operations);
     free(world->numbered);
     admin_free(world->admin);
