@@ -397,7 +397,7 @@ void consumer_attach(struct session *session, const struct request *request)
                              "this cluster has no numbered events yet: run `weir cluster upgrade'");
         return;
     }
-    if (subscription_limit_refuses(session, request->id)) {
+    if (subscription_limit_refuses(session, request)) {
         return;
     }
     struct consumer *consumer = consumer_new(session, request);

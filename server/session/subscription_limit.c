@@ -20,14 +20,16 @@ static size_t subscriptions_max(const struct node *node)
     return (memory > MEMORY_BYTES_MIN ? memory : MEMORY_BYTES_MIN) / MEMORY_BYTES_EACH;
 }
 
-bool subscription_limit_refuses(struct session *session, uint64_t id)
+bool subscription_limit_refuses(struct session *session, const struct request *request)
 {
     const struct node *node = session->service->node;
     size_t count = atomic_load_explicit(&node->client_subscriptions, memory_order_relaxed);
     if (session->is_inside || count < subscriptions_max(node)) {
         return false;
     }
-    session_answer_error(session, id, WIRE_BUSY,
+    // A worker takes BUSY for a full subscription, and would not try another node.
+    enum wire_error code = request->kind == REQUEST_ATTACH ? WIRE_REFUSED : WIRE_BUSY;
+    session_answer_error(session, request->id, code,
                          "this node has %zu open reads and workers, the most that its memory "
                          "allows: try again later, use another node, or raise max_memory_mb",
                          subscriptions_max(node));

@@ -3,13 +3,13 @@
 #pragma once
 
 #include <stdbool.h>
-#include <stdint.h>
 
+struct request;
 struct session;
 
-// If the node has no room for another subscription, answers the open request with BUSY and returns
-// true. Loops that ask at the same moment may each exceed the limit by one.
-bool subscription_limit_refuses(struct session *session, uint64_t id);
+// If the node has no room for another subscription, refuses the open request and returns true.
+// Loops that ask at the same moment may each exceed the limit by one.
+bool subscription_limit_refuses(struct session *session, const struct request *request);
 
 void subscription_limit_add(const struct session *session);
 void subscription_limit_remove(const struct session *session);

@@ -623,7 +623,7 @@ void subscription_submit(struct session *session, const struct request *request)
         session_answer_error(session, request->id, code, "%s", wrong);
         return;
     }
-    if (subscription_limit_refuses(session, request->id)) {
+    if (subscription_limit_refuses(session, request)) {
         return;
     }
     int err = subscribe_make_filter(session, subscribe, &filter, &code, &reason);

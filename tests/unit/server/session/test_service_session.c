@@ -317,7 +317,7 @@ START_TEST(subscriptions_of_a_node_are_bounded_by_its_memory)
     }
     const struct request attach = {REQUEST_ATTACH, .id = 1, .attach.name = bytes_of_text("jobs")};
     ck_assert_uint_eq(open_one(client.session, request), WIRE_BUSY);
-    ck_assert_uint_eq(open_one(client.session, attach), WIRE_BUSY);
+    ck_assert_uint_eq(open_one(client.session, attach), WIRE_REFUSED);
     ck_assert_int_eq(session_open(fixture.service, &fixture, &inside), 0);
     session_set_inside(inside);
     ck_assert_uint_eq(open_one(inside, request), REPLY_SUBSCRIBED);
