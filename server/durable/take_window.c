@@ -5,7 +5,7 @@
 
 enum { SHRINK_AFTER_MS = 1000 };
 
-static void shrink(struct timer *timer)
+static void shrink_window(struct timer *timer)
 {
     struct take_window *window = container_of(timer, struct take_window, end);
     window_release(&window->window, &window->service->node->window_budget);
@@ -18,7 +18,7 @@ int take_window_open(struct take_window *window, struct service *service, struct
     struct request_take *take = &job->call->request.take;
     size_t wanted = take->is_named ? TAKEN_BYTES_MAX : TAKE_BYTES;
     wanted = take->bytes_max > 0 && take->bytes_max < wanted ? take->bytes_max : wanted;
-    *window = (struct take_window){.service = service, .job = job, .end.expired = shrink};
+    *window = (struct take_window){.service = service, .job = job, .end.expired = shrink_window};
     if (take->events_max > 1) { // any window allows one event
         window_resize(&window->window, &service->node->window_budget, wanted);
     }
