@@ -402,6 +402,10 @@ bool service_has_new_requests(const struct service *service)
     return false;
 }
 
+void service_note_unsent(struct service *service)
+{
+}
+
 void echo_service_stall(struct service *service, int fd)
 {
     atomic_store(&service->stall_fd, fd);
