@@ -95,9 +95,41 @@ void sweep_note_write(struct store *store, const struct append *appends)
     }
 }
 
+static bool has_batch_entries(const struct sweep_timers *timers)
+{
+    return timers->batch.of[TIMER_LIST_SETS] != UINT64_MAX ||
+           timers->batch.of[TIMER_LIST_NOTES] != UINT64_MAX;
+}
+
+int sweep_list_timers(struct store *store, struct disk_batch *batch,
+                      const struct chunk_header *header, struct bytes chunk, bool *is_of_timers_out)
+{
+    struct sweep_timers *timers = &store->sweep->timers;
+    int err = timer_lists_add(batch, header, chunk, &timers->batch, is_of_timers_out);
+    if (has_batch_entries(timers)) {
+        atomic_store(&timers->has_any, true); // before a client can know the timer
+    }
+    return err;
+}
+
+static void publish_timer_entries(struct sweep *sweep)
+{
+    struct sweep_timers *timers = &sweep->timers;
+    if (!has_batch_entries(timers)) {
+        return;
+    }
+    pthread_mutex_lock(&sweep->lock);
+    for (enum timer_list list = 0; list < TIMER_LISTS_COUNT; list++) {
+        timer_times_lower(&timers->added, list, timers->batch.of[list]);
+    }
+    pthread_mutex_unlock(&sweep->lock);
+    timers->batch = TIMER_TIMES_NONE;
+    atomic_store(&timers->is_at_rest, false);
+}
+
 void sweep_note_publish(struct store *store, bool has_thin_chunk, bool is_urgent)
 {
-    sweep_timers_note_publish(store->sweep);
+    publish_timer_entries(store->sweep);
     if (has_thin_chunk) {
         atomic_store(&store->sweep->has_new_revisits, true);
     }

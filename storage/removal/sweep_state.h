@@ -383,7 +383,6 @@ int sweep_step_checkpoints(struct store *store) MUST_CHECK;
 // --- sweep_timers.c ---
 
 int sweep_timers_open(struct store *store) MUST_CHECK; // ERR_*
-void sweep_timers_note_publish(struct sweep *sweep);   // for the commit
 int sweep_step_timers(struct store *store) MUST_CHECK;
 
 // The SET of a fired timer has the data of its event. So after an erasure of events inside `held`,

@@ -32,40 +32,6 @@ bool store_has_timers(struct store *store)
     return atomic_load(&store->sweep->timers.has_any);
 }
 
-// --- The commit ----------------------------------------------------------------------------------
-
-static bool has_batch_entries(const struct sweep_timers *timers)
-{
-    return timers->batch.of[TIMER_LIST_SETS] != UINT64_MAX ||
-           timers->batch.of[TIMER_LIST_NOTES] != UINT64_MAX;
-}
-
-int sweep_list_timers(struct store *store, struct disk_batch *batch,
-                      const struct chunk_header *header, struct bytes chunk, bool *is_of_timers_out)
-{
-    struct sweep_timers *timers = &store->sweep->timers;
-    int err = timer_lists_add(batch, header, chunk, &timers->batch, is_of_timers_out);
-    if (has_batch_entries(timers)) {
-        atomic_store(&timers->has_any, true); // before a client can know the timer
-    }
-    return err;
-}
-
-void sweep_timers_note_publish(struct sweep *sweep)
-{
-    struct sweep_timers *timers = &sweep->timers;
-    if (!has_batch_entries(timers)) {
-        return;
-    }
-    pthread_mutex_lock(&sweep->lock);
-    for (enum timer_list list = 0; list < TIMER_LISTS_COUNT; list++) {
-        timer_times_lower(&timers->added, list, timers->batch.of[list]);
-    }
-    pthread_mutex_unlock(&sweep->lock);
-    timers->batch = TIMER_TIMES_NONE;
-    atomic_store(&timers->is_at_rest, false);
-}
-
 // --- The rows ------------------------------------------------------------------------------------
 
 struct sweep_rows {
