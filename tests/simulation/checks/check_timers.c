@@ -61,8 +61,7 @@ void timers_check_answer(struct timer_book *book, uint32_t index, const struct r
     request->answer = verdict->outcome == OUTCOME_STORED     ? TIMER_STORED
                       : verdict->outcome == OUTCOME_REPEATED ? TIMER_REPEATED
                                                              : TIMER_REFUSED;
-    if (request->answer == TIMER_REFUSED ||
-        (request->answer == TIMER_REPEATED && results.length == 0)) {
+    if (request->answer != TIMER_STORED) { // a repeat has no results
         return;
     }
     struct part_result result = {.first = verdict->first};
@@ -72,9 +71,7 @@ void timers_check_answer(struct timer_book *book, uint32_t index, const struct r
         part->has_result = part->kind == PART_CANCEL;
         part->is_cancelled = done.number != 0;
         result.due_ms = part->kind == PART_TIMER ? done.time_ms : 0;
-        if (request->answer == TIMER_STORED) {
-            check_ids(book, part, &result);
-        }
+        check_ids(book, part, &result);
         result.first.counter += part->count;
     }
 }
