@@ -258,10 +258,24 @@ static bool is_requested(const struct timer_book *book, uint32_t timer)
     return false;
 }
 
+// Whether a single log had the firing, a disk has been lost since, and a seal has cut the slot off.
+static bool is_cut_off(const struct timer_book *book, const struct timer_ending *firing)
+{
+    const struct world *world = book->world;
+    const struct history_strand *strand = world->history.strands[firing->id.actor];
+    uint32_t index = history_event_above(strand, firing->id.counter - 1);
+    bool has_lost_disk = false;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        has_lost_disk |= world->machines[i]->replaced_ns >= firing->at.ns;
+    }
+    return has_lost_disk && history_chunk_of(strand, index)->machines == 1 && strand->is_retired &&
+           firing->id.counter > strand->seal;
+}
+
 // Readers may have seen a firing that has not stayed.
 static void check_lost_firing(const struct timer_book *book, const struct timer_ending *firing)
 {
-    if (is_lost_by_majority(book, firing->id) ||
+    if (is_lost_by_majority(book, firing->id) || is_cut_off(book, firing) ||
         series_book_has_forced_voter(&book->world->series, firing->id)) {
         exception_note(book->world, EXCEPTION_TIMER_ENDED_IN_LOSS);
     } else {
