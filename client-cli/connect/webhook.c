@@ -232,8 +232,8 @@ static void start_request(struct webhook *webhook, struct delivery *delivery)
 static struct instant start_requests(struct webhook *webhook)
 {
     const struct instant now = clock_now();
-    if (!instant_reached(webhook->pace.resume_at, now)) {
-        return webhook->pace.resume_at;
+    if (webhook->member.generation.is_paused || !instant_reached(webhook->pace.resume_at, now)) {
+        return webhook->member.generation.is_paused ? INSTANT_NEVER : webhook->pace.resume_at;
     }
     struct instant due = INSTANT_NEVER;
     struct delivery *delivery;
@@ -409,8 +409,10 @@ static void show_outage(struct webhook *webhook)
 {
     const struct delivery *held = webhook_queue_oldest_held(&webhook->queue);
     const char *reason = held ? held->outage.reason : "";
+    struct generation *generation = &webhook->member.generation;
+    generation_watch_pause(generation, webhook->member.weir, webhook->options->name, held != NULL);
     bool is_stuck = held && instant_reached(held->outage.stuck_at, clock_now());
-    outage_report_update(&webhook->report, is_stuck ? reason : NULL);
+    outage_report_update(&webhook->report, is_stuck && !generation->is_paused ? reason : NULL);
     if (strcmp(reason, webhook->outage) == 0) {
         return;
     }

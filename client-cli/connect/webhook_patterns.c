@@ -3,7 +3,7 @@
 // park the waiting retries, and only an administrator can put them back, so they prevent a change.
 //
 // A draft of the new subscription is created first. So a refusal comes before the deletion, and
-// after a kill the next run finds the position, the settings and the kind of ids.
+// after a kill the next run finds the position, the settings, the pause and the kind of ids.
 #include "client-cli/connect/webhook_patterns.h"
 
 #include <inttypes.h>
@@ -157,26 +157,21 @@ static void say_position(const char *name, const struct old_subscription *old, u
     }
 }
 
-static int restore_pacing(struct weir *weir, const char *name, const struct weir_tuning *pacing,
-                          struct reason *reason)
+static bool has_pacing(const struct old_subscription *subscription)
 {
-    if (pacing->pause == 0 && pacing->rate_events == 0) {
+    return subscription->pacing.pause != 0 || subscription->pacing.rate_events != 0;
+}
+
+static int copy_pacing(struct weir *weir, const char *name, const struct old_subscription *from,
+                       struct reason *reason)
+{
+    if (!has_pacing(from)) {
         return 0;
     }
-    const struct weir_result *result = NULL;
+    const struct weir_result *answer;
     uint64_t ticket = 0;
-    int err = weir_subscriptions_set(weir, name, pacing, NULL, &ticket);
-    if (err == 0) {
-        err = weir_wait_result(weir, ticket, -1, &result);
-    }
-    if (err == WEIR_WOKEN || (err == 0 && result->err == 0)) {
-        return err;
-    }
-    return reason_set(
-        reason, err != 0 ? err : result->err,
-        "it has the new patterns, but may have lost its pause and its rate limit (%s): "
-        "set them again",
-        err != 0 ? weir_err_text(err) : result->text);
+    int err = weir_subscriptions_set(weir, name, &from->pacing, NULL, &ticket);
+    return answer_await_success(weir, err, ticket, ANSWER_TIMEOUT_MS, &answer, reason);
 }
 
 static int change_patterns(struct weir *weir, const struct connect_options *options,
@@ -190,9 +185,10 @@ static int change_patterns(struct weir *weir, const struct connect_options *opti
     uint64_t repeats = 0;
     int result = old->lag_events > 0 ? count_repeats(weir, draft, old, &repeats, reason) : 0;
     if (result != 0 || (result = bookmark_create(draft, weir, &wanted, reason)) ||
+        (result = copy_pacing(weir, draft, old, reason)) ||
         (result = bookmark_delete(options->name, weir, reason)) ||
         (result = bookmark_create(options->name, weir, &wanted, reason)) ||
-        (result = restore_pacing(weir, options->name, &old->pacing, reason))) {
+        (result = copy_pacing(weir, options->name, old, reason))) {
         return result;
     }
     say_position(options->name, old, repeats);
@@ -201,23 +197,27 @@ static int change_patterns(struct weir *weir, const struct connect_options *opti
     return bookmark_delete(draft, weir, reason);
 }
 
-static int restore_draft(struct weir *weir, const char *name, const char *draft,
-                         struct reason *reason)
+// A subscription that is older than the draft has not been replaced, and stays as it is.
+static int finish_draft(struct weir *weir, const char *name, const char *draft, bool has_name,
+                        struct reason *reason)
 {
-    struct old_subscription found = {0};
-    int result = read_subscription(weir, draft, &found, reason);
+    struct old_subscription wanted = {0};
+    struct old_subscription actual = {0};
+    int result = read_subscription(weir, draft, &wanted, reason);
     if (result == 0) {
-        result = bookmark_create(name, weir, &found.settings, reason);
+        result = has_name ? read_subscription(weir, name, &actual, reason)
+                          : bookmark_create(name, weir, &wanted.settings, reason);
     }
-    old_subscription_deinit(&found);
-    if (result != 0) {
-        return result;
+    bool is_replaced = !has_name || weir_id_compare(actual.generation, wanted.generation) > 0;
+    if (result == 0 && is_replaced && !has_pacing(&actual)) {
+        result = copy_pacing(weir, name, &wanted, reason);
     }
-    cli_say(
-        "%s: an interrupted --accept-changes is now complete. If the subscription was paused or "
-        "had a rate limit, set that again",
-        name);
-    return bookmark_delete(draft, weir, reason);
+    old_subscription_deinit(&actual);
+    old_subscription_deinit(&wanted);
+    if (result == 0 && !has_name) {
+        cli_say("%s: an interrupted --accept-changes is now complete", name);
+    }
+    return result != 0 ? result : bookmark_delete(draft, weir, reason);
 }
 
 static int status_of(const struct cli *cli, const char *name, int result,
@@ -240,8 +240,7 @@ int webhook_patterns_recover(const struct cli *cli, struct weir *weir, const cha
         return status;
     }
     struct reason reason = {0};
-    int result =
-        found ? bookmark_delete(draft, weir, &reason) : restore_draft(weir, name, draft, &reason);
+    int result = finish_draft(weir, name, draft, found != NULL, &reason);
     return status_of(cli, name, result, &reason);
 }
 

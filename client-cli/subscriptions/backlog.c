@@ -63,6 +63,18 @@ static bool covers(const char *cursor, const char *other)
     return true;
 }
 
+static void take_row(struct backlog *backlog, const struct weir_subscription_row *row)
+{
+    backlog->is_done = covers(row->cursor, (const char *)backlog->end.data);
+    bool is_paused = row->is_paused && !backlog->is_done && row->lag_events > 0;
+    if (is_paused && !backlog->is_paused) {
+        cli_say("subscription \"%s\" is paused: this run waits for `weir subscriptions set %s "
+                "--resume'",
+                backlog->name, backlog->name);
+    }
+    backlog->is_paused = is_paused;
+}
+
 static void take(struct backlog *backlog, const struct weir_result *result)
 {
     const struct weir_subscription_row *row;
@@ -71,8 +83,9 @@ static void take(struct backlog *backlog, const struct weir_result *result)
         return; // asked again
     }
     if (backlog->end.length > 0) {
-        backlog->is_done = weir_result_subscription(result, &row) == 0 &&
-                           covers(row->cursor, (const char *)backlog->end.data);
+        if (weir_result_subscription(result, &row) == 0) {
+            take_row(backlog, row);
+        }
     } else if (weir_result_cursor(result, &cursor) == 0 &&
                buffer_append(&backlog->end, bytes_of(cursor, strlen(cursor) + 1)) == 0) {
         backlog->pause_ms = 0;

@@ -16,6 +16,7 @@ struct backlog {
     struct instant ask_at; // when the next one is due
     int64_t pause_ms;      // until the one behind it
     bool is_done;
+    bool is_paused; // the subscription, according to the last answer
 };
 
 void backlog_init(struct backlog *backlog, const char *name);

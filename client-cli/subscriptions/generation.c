@@ -4,7 +4,10 @@
 
 #include "client-cli/subscriptions/generation.h"
 
+#include "client-cli/common/clock.h"
 #include "client-cli/common/command.h"
+
+enum { WATCH_INTERVAL_MS = 2000 };
 
 static void note(struct generation *generation, const char *name, struct weir_id id)
 {
@@ -30,6 +33,11 @@ static void take(struct generation *generation, const char *name, const struct w
             .retry_delay_ms = row->definition->retry_delay_ms,
         };
         generation->has_tuning = true;
+        bool is_paused = row->is_paused && generation->watches_pause;
+        if (is_paused && !generation->is_paused) {
+            cli_say("subscription \"%s\" is paused, so the held events wait too", name);
+        }
+        generation->is_paused = is_paused;
     }
 }
 
@@ -37,6 +45,17 @@ void generation_ask(struct generation *generation, struct weir *weir, const char
 {
     generation->is_due = generation->ticket != 0 ||
                          weir_subscriptions_show(weir, name, NULL, &generation->ticket) != 0;
+}
+
+void generation_watch_pause(struct generation *generation, struct weir *weir, const char *name,
+                            bool has_repeats)
+{
+    generation->watches_pause = has_repeats;
+    generation->is_paused &= has_repeats;
+    if (has_repeats && instant_reached(generation->watch_at, clock_now())) {
+        generation->watch_at = clock_after_ms(WATCH_INTERVAL_MS);
+        generation_ask(generation, weir, name);
+    }
 }
 
 void generation_notice(struct generation *generation, struct weir *weir, const char *name,

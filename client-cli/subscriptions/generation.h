@@ -3,6 +3,7 @@
 #pragma once
 
 #include "client/weir.h"
+#include "proto/base/instant.h"
 
 struct generation {
     struct weir_id id;             // of the subscription that it is attached to; zeros: not yet
@@ -10,6 +11,9 @@ struct generation {
     bool is_due;                   // it is to be asked
     bool has_tuning;               // the last notice was an answer, and has filled `tuning`
     struct weir_definition tuning; // only the attempts, the ack wait and the retry delay
+    bool watches_pause;
+    bool is_paused; // false unless it watches the pause
+    struct instant watch_at;
 };
 
 // Takes every notice of a client whose attachments are all to the subscription `name`, and says it
@@ -19,3 +23,8 @@ void generation_notice(struct generation *generation, struct weir *weir, const c
 
 // Asks for the subscription now, or after the answer that is awaited.
 void generation_ask(struct generation *generation, struct weir *weir, const char *name);
+
+// A group cannot hold back the events that a consumer repeats by itself. Call this at least once a
+// second: while `has_repeats` is true, it keeps `is_paused` up to date.
+void generation_watch_pause(struct generation *generation, struct weir *weir, const char *name,
+                            bool has_repeats);

@@ -160,6 +160,20 @@ def resuming_answers_a_waiting_take_and_a_deletion_forgets_the_pause(folder: str
 
 
 @test
+def a_run_that_stops_when_empty_says_that_it_waits_for_the_end_of_a_pause(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a")
+    patch(server, paused=True)
+    words = ("consume", "--subscription", "s", "--stop-when-empty", *RAW)
+    expect_equal(server.weir(*words).stderr, "", "without jobs, it need not wait")
+    server.produce("/a", "job")
+    worker = server.weir_start(*words)
+    wait_until(lambda: any("set s --resume" in each for each in worker.stderr.lines()), "the hint")
+    patch(server, paused=False)
+    worker.stdout.wait_lines(1)
+
+
+@test
 def wrong_pauses_and_rates_change_nothing(folder: str) -> None:
     server = Server(folder)
     create(server, "s")
@@ -258,6 +272,51 @@ def a_webhook_parks_at_a_chosen_status_and_keeps_its_pause_with_new_patterns(fol
         patch(server, paused=False)
         wait_until(lambda: len(hook.requests) == 3, "the new event")
         expect_equal([each.event["data"] for each in hook.requests], ["bad", "good", "new"])
+
+
+@test
+def an_interrupted_change_of_a_webhook_keeps_its_pause_and_its_rate(folder: str) -> None:
+    server = Server(folder)
+    draft = "process.s.replacement"
+
+    def recover(hook: Webhook) -> tuple:
+        server.weir(*hook_arguments(hook, "-n", "/a", "--once"))
+        ask(server, "GET", f"/subscriptions/{draft}", status=404)
+        return show(server)["paused"], show(server)["rate"]
+
+    def leave_draft() -> None:
+        create(server, draft, namespace="/a")
+        patch(server, draft, paused=True, rate="5/1s")
+
+    with Webhook(lambda request: (204, {})) as hook:
+        leave_draft()
+        expect_equal(recover(hook), (True, "5/1s"), "killed after the deletion")
+        server.weir("subscriptions", "delete", "s", "--yes")
+        leave_draft()
+        create(server, "s", namespace="/a")
+        expect_equal(recover(hook), (True, "5/1s"), "killed after the creation")
+        leave_draft()
+        patch(server, paused=False, rate="none")
+        expect_equal(recover(hook), (False, None), "killed before the deletion, and resumed since")
+
+
+@test
+def a_pause_stops_the_repeats_of_a_webhook_during_an_outage(folder: str) -> None:
+    server = Server(folder)
+    server.produce("/a", "held")
+    answers = [(503, {"Retry-After": "1"})]
+    with Webhook(lambda request: answers[-1]) as hook:
+        worker = server.weir_start(*hook_arguments(hook, "-n", "/a"))
+        wait_until(lambda: hook.requests, "the first request")
+        patch(server, paused=True)
+        wait_until(lambda: any("is paused" in each for each in worker.stderr.lines()), "the pause")
+        count = len(hook.requests)
+        expect_equal(take(server, "wait=3s"), [])
+        expect(len(hook.requests) <= count + 1, "more than the running request has come")
+        answers.append((204, {}))
+        patch(server, paused=False)
+        wait_until(lambda: show(server)["lag_events"] == 0, "the delivery")
+        expect_equal(parked(server, 0), [])
 
 
 @test
