@@ -59,6 +59,7 @@ storage_sources = files(
   'index/accumulator.c',
   'index/batch.c',
   'index/calendar.c',
+  'index/calendar_write.c',
   'index/census.c',
   'index/cursor.c',
   'index/emptied.c',
