@@ -116,3 +116,4 @@ nav:
           - internals/decisions/10-removals.md
           - internals/decisions/11-derived-tokens.md
           - internals/decisions/12-causal-order.md
+          - internals/decisions/13-timers.md
