@@ -170,13 +170,13 @@ static bool end_feed(struct cluster_end *end)
 }
 
 // Of the elements before the abilities each takes one byte, and the head of the array three.
-// The abilities exceed 255, so they have a type byte and two bytes.
+// The abilities exceed 65,535, so they have a type byte and four bytes.
 static void hide_abilities(uint8_t *hello)
 {
-    enum { AT = FRAME_HEADER_LENGTH + 3 + 4 + 1, TYPE_UINT16 = 0xcd };
-    ck_assert_uint_eq(hello[AT - 1], TYPE_UINT16);
-    ck_assert_uint_eq(load_be16(hello + AT) & PEER_ABILITIES, PEER_ABILITIES);
-    store_be16(hello + AT, PEER_ABILITIES);
+    enum { AT = FRAME_HEADER_LENGTH + 3 + 4 + 1, TYPE_UINT32 = 0xce };
+    ck_assert_uint_eq(hello[AT - 1], TYPE_UINT32);
+    ck_assert_uint_eq(load_be32(hello + AT) & PEER_ABILITIES, PEER_ABILITIES);
+    store_be32(hello + AT, PEER_ABILITIES);
 }
 
 // Moves what one side sends to the other. Returns whether anything moved.

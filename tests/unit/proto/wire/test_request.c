@@ -154,11 +154,11 @@ static size_t optional_elements(struct bytes message)
         return 3;
     case REQUEST_NUMBERED: // steps, last id
     case REQUEST_ATTACH:   // client, rights
+    case REQUEST_TAKE:     // events per key, bytes at most
         return 2;
     case REQUEST_SUBSCRIBE:     // accounted
     case REQUEST_HELLO:         // token
     case REQUEST_SUBSCRIPTIONS: // rights
-    case REQUEST_TAKE:          // events per key
     case REQUEST_REMOVE:        // clock
     case REQUEST_RETENTION:     // LIST: the client reads done-by
         return 1;
