@@ -71,6 +71,7 @@ static void take_back(struct hosting *hosting, consumer_id consumer, const struc
         recipient->has_missed = true;
         return;
     }
+    group_refund(hosting->group, consumer, &range);
     bool is_back =
         group_give_back(hosting->group, consumer, &range, attempt, duration_ms(HOST_RETRY_MS), now);
     if (recipient && !is_back) {
@@ -369,6 +370,16 @@ static void note_failed_check(struct hosting *hosting, struct done_range range)
     (void)!position_add(&hosting->failed_ranges, range.actor, range.first, range.last);
 }
 
+static void pass_range(struct redelivery *redelivery, struct done_range missing)
+{
+    struct hosting *hosting = redelivery->hosting;
+    const struct recipient *recipient = host_recipient(hosting, redelivery->consumer);
+    if (recipient && !recipient->was_repeated) {
+        group_refund(hosting->group, recipient->id, &missing);
+    }
+    host_pass_gone(hosting, missing, redelivery->read.view.hides_by);
+}
+
 // Counts the events of the run that its finished read did not find as done.
 static void pass_missing(struct redelivery *redelivery)
 {
@@ -379,13 +390,12 @@ static void pass_missing(struct redelivery *redelivery)
         struct block_run found;
         block_run_next(read->block->kind, &rest, &found);
         if (found.first > left.first) {
-            const struct done_range missing = {left.actor, left.first, found.first - 1};
-            host_pass_gone(redelivery->hosting, missing, read->view.hides_by);
+            pass_range(redelivery, (struct done_range){left.actor, left.first, found.first - 1});
         }
         left.first = found.first + found.count;
     }
     if (left.first <= left.last) {
-        host_pass_gone(redelivery->hosting, left, read->view.hides_by);
+        pass_range(redelivery, left);
     }
 }
 

@@ -738,6 +738,9 @@ static bool deliver(struct group *group, uint64_t room, struct instant now,
     client_was_given(group, consumer, is_alone ? segment : NULL, now);
     group->counts.delivered += segment->count;
     pace_spend(&group->pace, segment->count, now);
+    group->pace.unsure =
+        (struct done_range){segment_actor(segment), segment_first(segment), segment_last(segment)};
+    group->pace.unsure_to = consumer->id;
     group->counts.redelivered += segment->attempts > 1 ? segment->count : 0;
     lane = segment->lane;
     if (lane->ready_in) { // others first

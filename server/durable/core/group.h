@@ -35,6 +35,10 @@ void group_tune(struct group *group, const struct subscription_definition *defin
 // Returns how far the rate limit is used up, so that a reopened group does not start afresh.
 struct instant group_paced_at(const struct group *group);
 
+// These events were handed to the consumer, but will not be sent. They no longer count towards the
+// rate limit, unless the group has handed out others since.
+void group_refund(struct group *group, consumer_id id, const struct done_range *range);
+
 // A group keeps the memory of finished events for later ones, until group_shrink frees it.
 bool group_can_shrink(const struct group *group);
 void group_shrink(struct group *group);

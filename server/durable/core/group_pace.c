@@ -55,6 +55,17 @@ void pace_spend(struct pace *pace, uint64_t count, struct instant now)
     }
 }
 
+void group_refund(struct group *group, consumer_id id, const struct done_range *range)
+{
+    struct pace *pace = &group->pace;
+    uint64_t first = pace->unsure.first > range->first ? pace->unsure.first : range->first;
+    uint64_t last = pace->unsure.last < range->last ? pace->unsure.last : range->last;
+    if (id == pace->unsure_to && range->actor == pace->unsure.actor && first <= last) {
+        pace->last_at.ns -= (int64_t)(last - first + 1) * pace->interval.ns;
+        pace->unsure.first = last + 1;
+    }
+}
+
 struct instant pace_deadline(const struct group *group)
 {
     const struct pace *pace = &group->pace;

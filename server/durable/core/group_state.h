@@ -197,6 +197,8 @@ struct pace {
     struct duration interval; // between two events; 0: no limit
     struct duration slack;    // a late delivery may catch up so much
     struct instant last_at;   // the time that the last event has used up; zero: there was none
+    struct done_range unsure; // of the last delivery: the events that can still be refunded
+    consumer_id unsure_to;
 };
 
 struct group {

@@ -214,6 +214,20 @@ def a_rate_counts_repeats_and_all_workers_and_outlasts_a_reset(folder: str) -> N
 
 
 @test
+def removed_events_do_not_use_up_the_rate(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a")
+    patch(server, paused=True, rate="1/1d")
+    server.produce_lines("/a", [str(number) for number in range(3000)])
+    expect_equal(take(server), [])
+    server.weir("rm", "-n", "/a", "--yes")
+    server.produce("/a", "live", "next")
+    patch(server, paused=False)
+    jobs = take(server, "wait=5s") or take(server, "wait=5s")  # the first may only be a notice
+    expect_equal((data_of(jobs), take(server)), (["live"], []))
+
+
+@test
 def a_limited_subscription_delivers_all_events_in_order_and_never_too_fast(folder: str) -> None:
     server = Server(folder)
     create(server, "s", namespace="/a")
