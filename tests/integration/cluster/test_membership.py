@@ -14,6 +14,7 @@ from harness.weir_test import event_key, expect, expect_equal, main, test, wait_
 from harness.wire import Closed, Connection, pack
 
 P_HELLO, P_PROOF, P_NOTE, P_REFUSE = 96, 97, 98, 108
+ABILITIES = 1 << 0 | 1 << 1 | 1 << 6 | 1 << 8 | 1 << 17  # reads chunks, LZ4 and formats 2 to 4
 REFUSED_COUNTER = 9
 
 
@@ -221,8 +222,8 @@ class FalsePeer(Connection):
         status = node.cluster_status()
         uuid = bytes.fromhex(status["cluster"]["uuid"].replace("-", ""))
         self.say(
-            *(P_HELLO, 1, 1, 323, "a test", "weir", uuid, os.urandom(16), actor, 0, False, 1, [7]),
-            *("", os.urandom(32)),
+            *(P_HELLO, 1, 1, ABILITIES, "a test", "weir", uuid, os.urandom(16), actor, 0, False),
+            *(1, [7], "", os.urandom(32)),
         )
         expect_equal(self.receive()[0], P_HELLO, "what comes first")
         self.say(P_PROOF, b"")
