@@ -247,10 +247,14 @@ def attribute_parameters(attributes: Attributes | None) -> list[bytes]:
 
 def any_attribute_parameters(attributes: Attributes | None) -> list[bytes]:
     """Returns the values of the parameter `attr-any`."""
-    for key, values in (attributes or {}).items():
+    listed = {
+        key: list(values) if isinstance(values, (tuple, set, frozenset)) else values
+        for key, values in (attributes or {}).items()
+    }
+    for key, values in listed.items():
         if values == []:  # the node would not hear of the condition, and deliver all events
             raise ValueError(f"any_attributes needs at least one value for {key!r}")
-    return attribute_parameters(attributes)
+    return attribute_parameters(listed)
 
 
 def contradictions(attributes: Attributes | None) -> list[str]:

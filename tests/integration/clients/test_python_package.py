@@ -333,6 +333,17 @@ def the_attributes_of_a_batch_reach_all_its_events(folder):
 
 
 @test
+def the_alternatives_of_an_attribute_may_be_a_tuple_or_a_set(folder: str) -> None:
+    client = weir.Weir(url_of(Server(folder)))
+    for kind in "ABC":
+        client.produce("/a", kind, attributes={"type": kind})
+    for collection in tuple, set, frozenset:
+        events = client.consume("/a", any_attributes={"type": collection("AC")})
+        expect_equal([event.text for event in events], ["A", "C"], collection.__name__)
+        raises(ValueError, client.subscribe, "s", "/a", any_attributes={"type": collection()})
+
+
+@test
 def a_read_keeps_its_start_as_its_cursor_until_it_advances(folder):
     node = Server(folder)
     client = weir.Weir(url_of(node))
