@@ -122,6 +122,20 @@ int subscription_definition_check(const struct subscription_definition *definiti
     return check_pacing(definition, reason);
 }
 
+static bool has_match(const struct subscription_definition *definition,
+                      const struct attribute_match *wanted)
+{
+    for (uint32_t i = 0; i < definition->attributes_count; i++) {
+        const struct attribute_match *match = &definition->attributes[i];
+        if (match->is_any == wanted->is_any && bytes_equal(match->name, wanted->name) &&
+            bytes_equal(match->value, wanted->value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// The order of the attributes does not count: a program may take them from a set.
 static bool filters_equal(const struct subscription_definition *a,
                           const struct subscription_definition *b)
 {
@@ -132,9 +146,7 @@ static bool filters_equal(const struct subscription_definition *a,
         }
     }
     for (uint32_t i = 0; i < a->attributes_count; i++) {
-        if (a->attributes[i].is_any != b->attributes[i].is_any ||
-            !bytes_equal(a->attributes[i].name, b->attributes[i].name) ||
-            !bytes_equal(a->attributes[i].value, b->attributes[i].value)) {
+        if (!has_match(b, &a->attributes[i]) || !has_match(a, &b->attributes[i])) {
             return false;
         }
     }

@@ -437,6 +437,8 @@ def a_subscription_keeps_its_alternatives_and_refuses_a_narrower_worker(folder: 
     expect_equal(shown["lag_events"], 4)
     expect("any of type=A type=B" in server.weir("subscriptions", "show", "s").stdout, "not shown")
     create(server, "s", 200, namespace="/a", attr_any=["type=A", "type=B"])
+    create(server, "s", 200, namespace="/a", attr_any=["type=B", "type=A"])
+    create(server, "s", 409, namespace="/a", attr_any=["type=A", "type=A"])
     create(server, "s", 409, namespace="/a", attr=["type=A", "type=B"])
     worker = ("consume", "--subscription", "s", "--stop-when-empty", *RAW)
     for narrower in ("--attr", "type=A"), ("--attr-any", "type=A", "--attr-any", "type=C"):
