@@ -36,7 +36,7 @@ static size_t holder_length(enum tail_holder kind)
 int tail_append(const struct recorded_run *run, struct buffer *out)
 {
     uint8_t encoded[RUN_LENGTH + sizeof run->holder];
-    assert(run->count > 0 && run->ending <= TAIL_ENDINGS);
+    assert(run->count > 0 && (run->ending & ~TAIL_ENDINGS) == 0);
     assert(run->name.length <= LEASE_HOLDER_NAME_BYTES_MAX);
     encoded[0] =
         (uint8_t)(run->ending | (run->is_retry ? RUN_RETRY : 0) | run->holder_kind << HOLDER_SHIFT);

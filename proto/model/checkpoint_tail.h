@@ -22,9 +22,10 @@ struct tail_head {
 enum tail_ending {
     TAIL_REFUSED = 1 << 0,
     TAIL_SILENT = 1 << 1,
-    TAIL_FAILED = 1 << 2,  // it counts among the failures
-    TAIL_SUSPECT = 1 << 3, // the event is delivered alone
-    TAIL_ENDINGS = (1 << 4) - 1,
+    TAIL_FAILED = 1 << 2,   // it counts among the failures
+    TAIL_SUSPECT = 1 << 3,  // the event is delivered alone
+    TAIL_HOPELESS = 1 << 5, // the event is parked, whatever attempts it has left
+    TAIL_ENDINGS = TAIL_REFUSED | TAIL_SILENT | TAIL_FAILED | TAIL_SUSPECT | TAIL_HOPELESS,
 };
 
 enum tail_holder {

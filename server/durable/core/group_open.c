@@ -280,7 +280,7 @@ void segment_hand_out(struct group *group, struct segment *segment, struct consu
     segment->consumer = consumer;
     segment->attempts++;
     segment->turn = group->turn;
-    segment->is_worked = segment->is_claimed = segment->is_given_up = false;
+    segment->is_worked = segment->is_claimed = segment->is_given_up = segment->is_hopeless = false;
     if (consumer->is_holder || segment->is_recorded) {
         segment_note_change(group, segment, now);
     }
@@ -297,7 +297,8 @@ void segment_hand_out(struct group *group, struct segment *segment, struct consu
 
 static bool is_to_park(const struct group *group, const struct segment *segment)
 {
-    return segment->is_unwanted || (group->attempts > 0 && segment->failures >= group->attempts);
+    return segment->is_unwanted || segment->is_hopeless ||
+           (group->attempts > 0 && segment->failures >= group->attempts);
 }
 
 void segment_return(struct group *group, struct segment *segment)
@@ -404,13 +405,13 @@ void segment_again(struct group *group, struct segment *segment, const struct en
     set_suspect(group, segment, ending->is_suspect);
     segment->has_failed = ending->is_failure || ending->had_failed;
     segment->failures += ending->is_failure;
+    segment->is_hopeless = ending->is_hopeless;
     segment->backoff_from = ending->is_backoff && ending->is_failure ? now : INSTANT_NEVER;
     if (segment->is_recorded || segment->failures > 0 || segment->is_suspect ||
         !instant_reached(ending->due, now)) {
         segment_note_change(group, segment, now);
     }
-    bool is_refused_last =
-        ending->ended == ENDED_REFUSED && (ending->is_hopeless || is_to_park(group, segment));
+    bool is_refused_last = ending->ended == ENDED_REFUSED && is_to_park(group, segment);
     bool is_postponed = ending->ended == ENDED_REFUSED && !ending->is_backoff && !ending->reason &&
                         segment->failures == 1 && !is_refused_last;
     if (ending->is_failure && !is_postponed) {
@@ -449,6 +450,7 @@ void segment_restore(struct group *group, struct segment *segment,
     segment_leave_state(group, segment);
     set_suspect(group, segment, (record->ending & TAIL_SUSPECT) != 0);
     segment->has_failed = (record->ending & TAIL_FAILED) && record->failures > 0;
+    segment->is_hopeless = (record->ending & TAIL_HOPELESS) != 0;
     segment->ended = record->ending & TAIL_REFUSED  ? ENDED_REFUSED
                      : record->ending & TAIL_SILENT ? ENDED_SILENT
                                                     : ENDED_GONE;

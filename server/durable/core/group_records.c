@@ -64,7 +64,8 @@ static struct group_record record_of(const struct segment *segment)
         .ending = (segment->ended == ENDED_REFUSED ? TAIL_REFUSED : 0) |
                   (segment->ended == ENDED_SILENT ? TAIL_SILENT : 0) |
                   (segment->has_failed ? TAIL_FAILED : 0) |
-                  (segment->is_suspect ? TAIL_SUSPECT : 0),
+                  (segment->is_suspect ? TAIL_SUSPECT : 0) |
+                  (segment->is_hopeless ? TAIL_HOPELESS : 0),
         .is_retry = segment->is_retry,
         .holder = is_leased(segment) ? segment->consumer->id : 0,
         .due = waits ? segment->due : BEFORE_ALL,

@@ -116,6 +116,7 @@ struct segment {
     bool is_joined;         // of several runs
     bool is_retry;          // see group_offer_retry; it has one event, and is not done
     bool is_unwanted;       // a retry that is only to be parked
+    bool is_hopeless;       // its consumer has given it up, so it is to be parked
     bool is_recorded;       // some checkpoint has a record of it, so all later ones need one
     bool is_changed;        // since the last checkpoint
     bool is_inherited;      // its state is that of a record, and another record may replace it

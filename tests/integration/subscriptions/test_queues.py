@@ -82,6 +82,21 @@ def a_parked_lease_needs_no_further_attempt_and_frees_its_key(folder: str) -> No
 
 
 @test
+def jobs_that_were_given_up_are_parked_although_their_node_stops_first(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a", attempts=0)
+    numbers = [str(number) for number in range(500)]  # a group writes 16 copies at a time
+    server.produce_lines("/a", [*numbers, "failed"])
+    jobs = take(server, "limit=501")
+    settle(server, "nack", jobs[-1:])
+    settle(server, "park", jobs[:-1])
+    server.restart()
+    expect_equal(data_of(take(server, "limit=501&wait=10s")), ["failed"])
+    wait_until(lambda: show(server)["lag_events"] == 1, "the parking")
+    expect_equal({each[0] for each in parked(server, 500)}, set(numbers))
+
+
+@test
 def exec_parks_at_the_chosen_statuses_and_retries_at_others(folder: str) -> None:
     server = Server(folder)
     server.produce("/a", "65", "0", "1", "66")

@@ -106,6 +106,20 @@ START_TEST(leases_delays_and_failures_go_on_in_the_next_group)
 }
 END_TEST
 
+START_TEST(the_next_group_parks_an_event_that_was_given_up_but_only_when_it_coordinates)
+{
+    const struct done_range range = {.actor = 1, .first = 2, .last = 2};
+    ck_assert_int_eq(group_give_up(fixture.group, HOLDER, &range, bytes_of_text(""), fixture.now),
+                     GROUP_ACKED);
+    hand_over();
+    group_pause(fixture.group, true);
+    offer(&fixture, 1, 1, 4);
+    ck_assert_str_eq(group_does(&fixture), "");
+    group_pause(fixture.group, false);
+    ck_assert_str_eq(group_does(&fixture), "park:1.2#1(it was refused)");
+}
+END_TEST
+
 START_TEST(records_are_passed_on_until_the_reader_has_passed_their_events)
 {
     hand_over();
@@ -347,6 +361,9 @@ int main(void)
     suite_add_story(suite, leases_delays_and_failures_go_on_in_the_next_group, setup, teardown);
     suite_add_story(suite, records_are_passed_on_until_the_reader_has_passed_their_events, setup,
                     teardown);
+    suite_add_story(suite,
+                    the_next_group_parks_an_event_that_was_given_up_but_only_when_it_coordinates,
+                    setup, teardown);
     suite_add_story(suite, an_older_record_does_not_undo_a_later_state, setup, teardown);
     suite_add_story(suite, a_record_of_the_same_failure_does_not_shorten_its_delay, setup,
                     teardown);
