@@ -351,6 +351,20 @@ static void lower_credit(struct holder *holder, uint32_t bytes_max)
     }
 }
 
+bool holders_may_have_events(const struct lease_job *job)
+{
+    if (!job->hosting) {
+        return false;
+    }
+    if (!list_is_empty(&job->hosting->ready_link)) {
+        return true; // a busy loop has yet to give the group its turn
+    }
+    if (!job->holder) {
+        return job->is_early || awaits_handover(job);
+    }
+    return has_batch(job->holder) || !has_seen_everything(job);
+}
+
 void holders_shrink_take(struct lease_job *job, uint32_t bytes_max)
 {
     assert(bytes_max > 0 && bytes_max <= batch_bytes_max(job));

@@ -78,6 +78,9 @@ void holders_submit(struct groups *groups, struct lease_job *job);
 // Withdraws a waiting job without finishing it. Events that no answer has named go back.
 void holders_cancel(struct lease_job *job);
 
+// Whether this node coordinates the TAKE, and events that exist already may still go to it.
+bool holders_may_have_events(const struct lease_job *job);
+
 // Lowers the `bytes_max` of a TAKE, whether it is waiting or not. It keeps the events that it has.
 void holders_shrink_take(struct lease_job *job, uint32_t bytes_max);
 

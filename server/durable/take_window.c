@@ -1,13 +1,31 @@
-// A TAKE that waits long returns its share of the budget, so that idle workers leave the memory to
-// busy ones. Each of its nodes does so by its own timer, which needs no message.
+// A TAKE that waits returns its share of the budget, so that idle workers leave the memory to busy
+// ones. That must happen early in the wait, because many workers poll several times a second. Each
+// node does so by its own timer, which needs no message. Only the coordinator knows whether events
+// are still being read, and it then keeps the window for longer.
 
 #include "server/durable/take_window.h"
 
-enum { SHRINK_AFTER_MS = 1000 };
+enum {
+    IDLE_AFTER_MS = 10,
+    BUSY_MS_MAX = 1000,
+};
+
+// Returns false if the job has had its time, or without memory.
+static bool postpone_shrinking(struct take_window *window)
+{
+    struct service *service = window->service;
+    struct duration waited = {.ns = service->now.ns - window->job->since.ns};
+    struct duration pause = {.ns = waited.ns / 4 + duration_ms(IDLE_AFTER_MS).ns};
+    return waited.ns < duration_ms(BUSY_MS_MAX).ns &&
+           timer_set(&service->timers, &window->end, instant_add(service->now, pause)) == 0;
+}
 
 static void shrink_window(struct timer *timer)
 {
     struct take_window *window = container_of(timer, struct take_window, end);
+    if (holders_may_have_events(window->job) && postpone_shrinking(window)) {
+        return;
+    }
     window_release(&window->window, &window->service->node->window_budget);
     holders_shrink_take(window->job, WINDOW_BYTES_MIN);
 }
@@ -24,11 +42,11 @@ int take_window_open(struct take_window *window, struct service *service, struct
     }
     size_t bytes = window_bytes(window->window);
     take->bytes_max = (uint32_t)(bytes < wanted ? bytes : wanted);
-    if (bytes == WINDOW_BYTES_MIN || take->wait_ms <= SHRINK_AFTER_MS) {
+    if (bytes == WINDOW_BYTES_MIN || take->wait_ms <= IDLE_AFTER_MS) {
         return 0;
     }
     return timer_set(&service->timers, &window->end,
-                     instant_add(service->now, duration_ms(SHRINK_AFTER_MS)));
+                     instant_add(service->now, duration_ms(IDLE_AFTER_MS)));
 }
 
 void take_window_close(struct take_window *window)

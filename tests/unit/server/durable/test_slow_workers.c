@@ -213,7 +213,7 @@ START_TEST(takes_that_wait_long_return_their_share_of_the_budget)
     for (unsigned i = 0; i < SLOW_WORKERS; i++) {
         ask_named(&slow[i], "idle", 100, 60000);
     }
-    cluster_pass_ms(&fixture, 10);
+    cluster_pass_ms(&fixture, 1);
     ck_assert_uint_gt(atomic_load(&budget_at(first.node)->bytes), BUDGET_BYTES / 2);
     cluster_pass_ms(&fixture, 1100);
     for (unsigned i = 0; i < NODES; i++) {
@@ -228,6 +228,45 @@ START_TEST(takes_that_wait_long_return_their_share_of_the_budget)
 }
 END_TEST
 
+START_TEST(idle_workers_that_poll_do_not_shrink_the_batches_of_others)
+{
+    enum { BATCH_JOBS = 20, POLL_MS = 100 };
+    begin_with_budget(_i);
+    for (unsigned i = 0; i < SLOW_WORKERS; i++) {
+        ask_named(&slow[i], "idle", 100, POLL_MS);
+    }
+    for (unsigned i = 0; i < POLL_MS / 2; i++) {
+        cluster_pass_ms(&fixture, 1);
+    }
+    for (unsigned i = 0; i < NODES; i++) {
+        ck_assert_uint_eq(atomic_load(&budget_at(i)->bytes), 0);
+    }
+    cluster_pass_ms(&fixture, POLL_MS);
+    add_jobs(BATCH_JOBS, JOB_BYTES);
+    ask_named(&first, "busy", BATCH_JOBS, POLL_MS);
+    ck_assert_uint_eq(receive_all(&first).jobs, BATCH_JOBS);
+    close_workers();
+}
+END_TEST
+
+START_TEST(a_take_keeps_its_window_while_a_slow_disk_reads_its_jobs)
+{
+    enum { BATCH_JOBS = 20 };
+    begin_with_budget(_i);
+    cluster_pass_ms(&fixture, 15000); // the coordinator closes the idle group
+    add_jobs(BATCH_JOBS, JOB_BYTES);
+    for (unsigned i = 0; i < NODES; i++) {
+        fixture.nodes[i].next_read = instant_add(fixture.now, duration_ms(200));
+    }
+    ask_named(&first, "busy", BATCH_JOBS, 5000);
+    for (unsigned i = 0; i < 200; i++) {
+        cluster_pass_ms(&fixture, 1);
+    }
+    ck_assert_uint_eq(receive_all(&first).jobs, BATCH_JOBS);
+    close_workers();
+}
+END_TEST
+
 int main(void)
 {
     const TTest *twice[] = {
@@ -237,6 +276,8 @@ int main(void)
         a_consumer_gets_no_more_than_its_own_credit,
         unread_answers_to_takes_share_the_budget,
         takes_that_wait_long_return_their_share_of_the_budget,
+        idle_workers_that_poll_do_not_shrink_the_batches_of_others,
+        a_take_keeps_its_window_while_a_slow_disk_reads_its_jobs,
     };
     return run_worker_tests("slow_workers", prepare_numbered, twice, sizeof twice / sizeof *twice,
                             NULL, 0);
