@@ -1,5 +1,6 @@
 // The limit is one subscription for each 4 KiB of max_memory_mb, of which the readers' budget is an
-// eighth. Kept subscriptions count too, because they keep their memory.
+// eighth. Kept subscriptions count too, because they keep their memory. No loop can end
+// those of another, so they may take only half of the places.
 
 #include "server/session/subscription_limit.h"
 
@@ -34,6 +35,13 @@ bool subscription_limit_refuses(struct session *session, const struct request *r
                          "allows: try again later, use another node, or raise max_memory_mb",
                          subscriptions_max(node));
     return true;
+}
+
+bool subscription_limit_allows_keeping(const struct session *session)
+{
+    const struct node *node = session->service->node;
+    size_t count = atomic_load_explicit(&node->client_subscriptions, memory_order_relaxed);
+    return count <= subscriptions_max(node) / 2;
 }
 
 void subscription_limit_add(const struct session *session)

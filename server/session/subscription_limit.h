@@ -11,5 +11,8 @@ struct session;
 // Loops that ask at the same moment may each exceed the limit by one.
 bool subscription_limit_refuses(struct session *session, const struct request *request);
 
+// Whether the node can afford to keep an idle subscription (subscription/kept.h).
+bool subscription_limit_allows_keeping(const struct session *session);
+
 void subscription_limit_add(const struct session *session);
 void subscription_limit_remove(const struct session *session);

@@ -10,6 +10,7 @@
 #include "server/session/readiness.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"
+#include "server/session/subscription_limit.h"
 
 static bool is_quiet(struct subscription *subscription)
 {
@@ -44,7 +45,8 @@ void session_keep_subscription(struct session *session, uint64_t id, struct even
     assert(!kept->is_kept);
     kept->expiry.expired = kept_expired;
     struct instant due = instant_add(service->now, duration_ms(SUBSCRIPTION_KEPT_MS));
-    if (!is_quiet(subscription) || timer_set(&service->timers, &kept->expiry, due)) {
+    if (!is_quiet(subscription) || !subscription_limit_allows_keeping(session) ||
+        timer_set(&service->timers, &kept->expiry, due)) {
         subscription_stop(subscription);
         return;
     }

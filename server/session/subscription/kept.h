@@ -12,9 +12,10 @@ enum { SUBSCRIPTION_KEPT_MS = 5000 };
 // Whether the subscription is open, and has delivered all matching events that this loop has.
 bool session_subscription_is_quiet(struct session *session, uint64_t id);
 
-// Takes the place of a STOP. A quiet subscription is kept with the caller's note `newest`, and any
-// other is stopped. A kept subscription delivers no events, and the status does not count it. It
-// ends at its first match, or after SUBSCRIPTION_KEPT_MS. Its last message may still come.
+// Takes the place of a STOP. A quiet subscription is kept with the caller's note `newest` if the
+// node has room, and any other is stopped. A kept subscription delivers no events, and the status
+// does not count it. It ends at its first match, or after SUBSCRIPTION_KEPT_MS. Its last message
+// may still come.
 void session_keep_subscription(struct session *session, uint64_t id, struct event_number newest);
 
 // Takes the place of a SUBSCRIBE to the new events of one name, if a subscription to that name is

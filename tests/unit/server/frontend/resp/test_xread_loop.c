@@ -3,6 +3,7 @@
 #include <stdarg.h>
 
 #include "proto/base/limits.h"
+#include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/subscription/kept.h"
 #include "server/session/subscription/subscription.h"
@@ -157,6 +158,25 @@ START_TEST(a_kept_subscription_takes_no_place_from_others)
 }
 END_TEST
 
+START_TEST(idle_clients_do_not_fill_a_node_with_kept_subscriptions)
+{
+    enum { OTHERS = MEMORY_BYTES_MIN / 4096 - 1 }; // leave one place
+    char id[ID_BYTES];
+    begin();
+    add("a", id);
+    node->node->step_budget.bytes_max = MEMORY_BYTES_MIN / 8;
+    atomic_fetch_add(&node->node->client_subscriptions, OTHERS);
+    say(&reader, "XREAD BLOCK 1 STREAMS a %s", id);
+    ck_assert_str_eq(reply_after(2), NIL);
+    say(&writer, "XREAD BLOCK 100 STREAMS b $");
+    ck_assert_str_eq(resp_client_take(&writer), "");
+    say(&reader, "XREAD BLOCK 1 STREAMS a %s", id);
+    ck_assert_ptr_nonnull(strstr(reply_after(0), "-TRYAGAIN"));
+    atomic_fetch_sub(&node->node->client_subscriptions, OTHERS);
+    end();
+}
+END_TEST
+
 // --- Replies -----------------------------------------------------------------------------------
 
 START_TEST(a_removed_token_ends_the_loop)
@@ -291,6 +311,7 @@ int main(void)
     suite_add(suite, a_silent_client_holds_no_entries);
     suite_add(suite, a_kept_subscription_ends_in_time_and_counts_only_while_it_blocks);
     suite_add(suite, a_kept_subscription_takes_no_place_from_others);
+    suite_add(suite, idle_clients_do_not_fill_a_node_with_kept_subscriptions);
     suite_add(suite, a_removed_token_ends_the_loop);
     suite_add(suite, a_loop_that_is_behind_the_log_answers_with_all_keys);
     suite_add(suite, the_replies_are_those_of_a_new_connection);
