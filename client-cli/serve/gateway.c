@@ -194,11 +194,16 @@ static void on_call_end(struct relay_call *call, const struct weir_event *reply,
     connection->gateway->needs_run = true;
 }
 
+static bool has_input(int fd)
+{
+    struct pollfd polled = {.fd = fd, .events = POLLIN};
+    return poll(&polled, 1, 0) == 1;
+}
+
 // Whether a new connection waits to be accepted.
 static bool has_visitor(const struct gateway *gateway)
 {
-    struct pollfd listener = {.fd = gateway->listen_fd, .events = POLLIN};
-    return !gateway->is_stopping && poll(&listener, 1, 0) == 1;
+    return !gateway->is_stopping && has_input(gateway->listen_fd);
 }
 
 static enum MHD_Result queue_answer(struct connection *connection)
@@ -428,7 +433,9 @@ static void enforce_deadlines(struct gateway *gateway)
     while (instant_reached(first_deadline(&gateway->idle), now)) {
         drop_first(&gateway->idle);
     }
-    if (instant_reached(displacement_at(gateway), now) && has_visitor(gateway)) {
+    // A request may have arrived since the library has looked. The next turn reads it.
+    if (instant_reached(displacement_at(gateway), now) && has_visitor(gateway) &&
+        !has_input(socket_of(connection_at(gateway->idle.next)->handle))) {
         drop_first(&gateway->idle);
     }
 }

@@ -3,18 +3,20 @@
 
 import contextlib
 import http.client
+import os
 import select
 import signal
 import socket
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness.cluster import Cluster
 from harness.pages import Section
 from harness.small_disk import fill_with_file, small_disk
-from harness.weir_test import Server, expect, expect_equal, free_port, main, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import CLI, Process, Server, expect, expect_equal, free_port, main
+from harness.weir_test import slow_test, test, wait_until
 
 PRODUCED = 67
 MIB = 1 << 20
@@ -286,6 +288,46 @@ def a_visitor_displaces_the_connection_that_has_been_idle_longest(folder: str) -
     site.reply(site.take(), "done")
     expect_equal(uploading.recv(12), b"HTTP/1.1 200")
     site.stop()
+
+
+@test
+def a_visitor_does_not_displace_a_connection_whose_request_is_unread(folder: str) -> None:
+    """A full pipe for the log stops serve between its reading and its choice of a connection."""
+    port, path = free_port(), f"{folder}/log"
+    os.mkfifo(path)
+    log = os.open(path, os.O_RDWR | os.O_NONBLOCK)
+    process = Process(
+        [CLI, "serve", "-v", "-n", "/web", "--listen", str(port), "--max-waiting", "1"]
+        + ["--client-timeout", "10m"],
+        env=Server(folder).client_env(None),
+        prefix=("sh", "-c", 'exec "$@" 2>"$0"', path),
+    )
+    wait_until(
+        lambda: select.select([log], [], [], 0)[0] and b"serving" in os.read(log, MIB),
+        "serve listens",
+    )
+    request = b"GET / HTTP/1.1\r\nHost: elsewhere\r\n\r\n"
+
+    def connect() -> socket.socket:
+        return socket.create_connection(("127.0.0.1", port), timeout=60)
+
+    def is_writing_log() -> bool:
+        return Path(f"/proc/{process.pid}/syscall").read_text().split()[1:2] == ["0x2"]
+
+    oldest, *_others, newest = [connect() for _ in range(512 + 1)]
+    may_be_displaced_at = time.monotonic() + 0.2
+    with contextlib.suppress(BlockingIOError):
+        while True:
+            os.write(log, b"\n")
+    newest.sendall(request)
+    wait_until(is_writing_log, "serve waits for the pipe")
+    wait_until(lambda: time.monotonic() > may_be_displaced_at, "the oldest is old enough")
+    oldest.sendall(request)
+    visitor = connect()
+    visitor.sendall(request)
+    os.read(log, MIB)
+    expect_equal([each.recv(12) for each in (oldest, visitor)], [b"HTTP/1.1 403"] * 2)
+    os.close(log)
 
 
 @test
