@@ -120,7 +120,7 @@ enum read_start_kind {
     START_AFTER_ID, // everything up to and including `id`
     START_FROM_ID,  // everything before `id`
     START_TIME,     // everything before `time_ms`
-    START_STABLE,   // as START_AFTER_ID, lowered until no produce is cut in two
+    START_STABLE,   // as START_AFTER_ID, but lowers `id` until no produce is cut in two
 };
 
 // Sets `vector` to the events of `upper` that a reader with this start has passed.

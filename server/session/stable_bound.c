@@ -104,7 +104,8 @@ void stable_bound_read_completed(struct service *service)
     version_vector_deinit(&bound->upper);
     bound->upper = bound->read.vector;
     bound->read.vector = (struct version_vector){0};
-    bound->is_lowered = bound->read.start.id.counter < bound->asked.counter;
-    bound->asked.counter = bound->read.start.id.counter;
+    const struct read_start *start = &bound->read.start;
+    bound->is_lowered = start->stays_in_lower && start->id.counter < bound->asked.counter;
+    bound->asked.counter = start->id.counter;
     publish_bound(service, bound->read.result, bound->read.reason.text);
 }

@@ -11,7 +11,7 @@ struct service;
 // The loop's view of the frontier when it asked the store.
 struct frontier_snapshot {
     uint64_t version; // counts the changes, from 1
-    uint64_t counter;
+    uint64_t counter; // the frontier; in a bound, all events up to it are inside `upper`
     struct known_seals seals;
     uint64_t feed_ordinal; // of the feed's head
     uint64_t tails_version;

@@ -103,6 +103,7 @@ int read_step_stable(struct store *store, struct read *read)
     }
     while (result == 0 && (result = vector_cut(store, read, &cut)) == 0 && !event_id_is_none(cut)) {
         result = vector_up_to(store, cut, true, &read->upper, &read->vector);
+        read->start.id = (struct event_id){.counter = cut.counter - 1, .actor = ACTORS_MAX};
     }
     return result;
 }

@@ -215,6 +215,24 @@ START_TEST(marks_in_order_of_arrival_say_what_is_delivered)
 }
 END_TEST
 
+START_TEST(a_mark_of_the_frontier_stays_before_a_produce_that_is_held_back)
+{
+    begin();
+    (void)fixture_produce(&fixture.log, 1);
+    const uint64_t first = fixture_produce(&fixture.log, 10);
+    struct request request = stable_request(1, NULL);
+    request.subscribe.wants_marks = true;
+    struct stream *stream = client_subscribe(&client, &request);
+    move_frontier(first + 5);
+    ck_assert_uint_eq(stream->count, 1);
+    ck_assert_uint_eq(stream->frontier, first - 1);
+    move_frontier(first + 9);
+    ck_assert_uint_eq(stream->count, 11);
+    ck_assert_uint_eq(stream->frontier, first + 9);
+    end();
+}
+END_TEST
+
 // --- Seals -------------------------------------------------------------------------------------
 
 static const struct known_seals SEALS = {.digest = 7, .newest = 1000000};
@@ -423,6 +441,7 @@ int main(void)
     suite_add(suite, resumes_by_cursor_anywhere);
     suite_add(suite, who_is_waited_for_is_said);
     suite_add(suite, marks_in_order_of_arrival_say_what_is_delivered);
+    suite_add(suite, a_mark_of_the_frontier_stays_before_a_produce_that_is_held_back);
     suite_add(suite, a_node_delivers_nothing_until_it_knows_the_seals_of_the_cursor);
     suite_add(suite, a_node_whose_frontier_has_reached_the_seals_lacks_none);
     suite_add(suite, a_seal_that_no_member_knows_holds_no_reader_back);
