@@ -128,6 +128,7 @@ unit_tests += {
       'session/cause_wait',
       'session/page_read',
       'session/service_access',
+      'session/service_behind',
       'session/service_causes',
       'session/service_conditions',
       'session/service_interleaving',

@@ -284,15 +284,15 @@ static void record_events(struct stream *stream, const struct session_item *item
 {
     size_t before = stream->count;
     ck_assert_ptr_nonnull(item->block);
-    ck_assert_uint_eq(item->offset + item->length, item->block->length);
-    // block_visit takes whole blocks: what is before the offset is cut off by a copy.
+    ck_assert_uint_le(item->offset + item->length, item->block->length);
+    // block_visit takes whole blocks, so the item's part is copied.
     struct block *copy = block_new(item->block->kind, item->length);
     memcpy(copy->data, item->block->data + item->offset, item->length);
     copy->length = item->length;
     block_visit(copy, stream_add, stream);
     block_unref(copy);
     ck_assert_uint_gt(stream->count, before);
-    if (item->offset == 0 && item->head.kind != REPLY_EVENTS) {
+    if (item->length == item->block->length && item->head.kind != REPLY_EVENTS) {
         ck_assert_uint_eq(stream->count - before, item->block->events);
     }
     stream->bytes += item->length;
