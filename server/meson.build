@@ -203,6 +203,7 @@ node_sources = files(
   'numbered/version_table.c',
   'retention/age_limit.c',
   'retention/completions.c',
+  'retention/behind_seals.c',
   'retention/counted_events.c',
   'retention/done_history.c',
   'retention/done_limit.c',

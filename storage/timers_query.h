@@ -2,6 +2,7 @@
 #pragma once
 
 #include "proto/model/timer.h"
+#include "proto/model/version_vector.h"
 
 #define TIMER_NONE_DUE UINT64_MAX
 
@@ -21,7 +22,8 @@ struct timers_query {
     struct timer_place after;
     uint64_t until_ms;
     struct event_id id;
-    struct buffer from; // empty: the first page
+    struct buffer from;                  // empty: the first page
+    const struct version_vector *inside; // only a FIRED inside it counts; NULL: all do
     uint32_t rows_max;
     size_t bytes_max; // about; the first row may be larger
 
@@ -29,7 +31,7 @@ struct timers_query {
     struct buffer rows;          // timer_row_next
     struct timer_place position; // of the newest FIRED, or zeros
     struct timer_place passed;   // DUE: the last place that it looked at, also if it was cancelled
-    uint64_t next_due_ms;        // DUE: of the first timer after that, or TIMER_NONE_DUE
-    bool has_more;               // a limit has ended the step
-    uint64_t hides_by;           // the rows lack the timers of all removals up to this serial
+    uint64_t next_due_ms; // of the first place after those that it looked at, or TIMER_NONE_DUE
+    bool has_more;        // a limit has ended the step
+    uint64_t hides_by;    // the rows lack the timers of all removals up to this serial
 };

@@ -8,6 +8,7 @@
 
 #include "proto/model/slice.h"
 #include "proto/model/subscription_event.h"
+#include "server/retention/behind_seals.h"
 #include "server/retention/counted_events.h"
 #include "server/retention/remove_timers.h"
 #include "server/retention/retention_state.h"
@@ -48,6 +49,7 @@ struct removing {
     struct version_vector awaited; // by a removal by time: the events that linked members held
     bool is_partial;               // some of those have not arrived in time
     bool is_counted;               // the count has met all events
+    bool is_repeat;                // it takes the events that timers fired during the first removal
     struct counted_events counted;
     struct row_lookup name_lookup;
     struct spreading_event spread; // the removal, or a later one that may have replaced it
@@ -57,6 +59,8 @@ struct removing {
     uint64_t ticket;               // of store_request_erasure
     struct timer timer;            // is set while the count or the answer waits for the members
 };
+
+static void begin_removing(struct retention *retention, struct call *call, bool is_repeat);
 
 static void removing_free(struct removing *removing)
 {
@@ -91,8 +95,7 @@ static void answer_request(struct removing *removing)
 {
     struct call *call = removing->call;
     call->reply.removed.unreached = buffer_bytes(&call->rows);
-    call->reply.removed.timers = removing->timers.count;
-    if (removing->timers.count > 0 && call->rows.length > 0) {
+    if (call->reply.removed.timers > 0 && call->rows.length > 0) {
         call->reply.removed.text = bytes_of_text(
             "a member that was not reached may still fire these timers, if it is the leader");
     }
@@ -149,6 +152,37 @@ static void check_erasure(struct removing *removing)
     }
 }
 
+static void firing_checked(struct retention_read *reading)
+{
+    struct removing *removing = container_of(reading, struct removing, reading);
+    if (timers_removal_take_check(&removing->timers, &reading->read)) {
+        struct service *service = removing->retention->service;
+        (void)!timer_set(&service->timers, &removing->timer,
+                         service_timeout_at(service, MEMBERS_WAIT_MS));
+    }
+    read_park(&reading->read);
+    removing->stage = REMOVE_SPREADING;
+    removes_turn(removing->retention);
+}
+
+// Returns true if no timer can have fired past the removal. Otherwise `removing` may be freed.
+static bool has_outrun_timers(struct removing *removing)
+{
+    struct retention *retention = removing->retention;
+    enum firing_check next = timers_removal_check(
+        &removing->timers, retention, timer_is_set(&removing->timer), &removing->reading.read);
+    if (next == CHECK_READS) {
+        removing->stage = REMOVE_IN_STORE;
+        removing->reading.done = firing_checked;
+        retention_read_step(retention, &removing->reading);
+    } else if (next == CHECK_REPEATS) {
+        struct call *call = removing->call;
+        removing_free(removing);
+        begin_removing(retention, call, true);
+    }
+    return next == CHECK_PASSED;
+}
+
 static void check_spreading(struct removing *removing)
 {
     struct retention *retention = removing->retention;
@@ -160,6 +194,9 @@ static void check_spreading(struct removing *removing)
         return;
     }
     if (timer_is_set(&removing->timer) && !retention_is_spread(retention, removing->spread)) {
+        return;
+    }
+    if (!removing->is_repeat && !has_outrun_timers(removing)) {
         return;
     }
     if (!removing->call->request.remove.is_now) {
@@ -296,43 +333,6 @@ static int set_name(struct removing *removing, struct bytes name)
     return err;
 }
 
-// A retired member may return with events that lie behind its seal, and would store them again.
-// Adds those from `first` to `last`, of one actor, or of all if `actor` is 0.
-static int add_behind_seals(struct removing *removing, uint16_t actor, uint64_t first,
-                            uint64_t last)
-{
-    const struct replica *replica = removing->retention->replica;
-    int err = 0;
-    for (uint32_t i = 0; err == 0 && i < replica_members_count(replica); i++) {
-        struct replica_member member;
-        replica_member_at(replica, i, &member);
-        if (member.state == MEMBER_GONE && member.seal < last &&
-            (actor == 0 || actor == member.actor)) {
-            err = position_add(&removing->behind_seals.position, member.actor,
-                               first > member.seal ? first : member.seal + 1, last);
-        }
-    }
-    return err;
-}
-
-// An event that was stored again names its earlier ids in attributes.
-static int add_earlier_ids(struct removing *removing, const struct event *event)
-{
-    struct bytes rest = event->attributes;
-    struct attribute attribute;
-    size_t left = 0;
-    int err = rest.length > 0 ? attributes_begin(&rest, &left) : 0;
-    for (; err == 0 && left > 0 && attributes_next(&rest, &attribute) == 0; left--) {
-        if (bytes_equal(attribute.key, bytes_of_text(PARKED_WAS)) &&
-            attribute.value.length == EVENT_ID_KEY_LENGTH) {
-            struct event_id was = event_id_decode_key(attribute.value.data);
-            bool is_id = was.actor != 0 && was.counter != 0 && was.counter <= COUNTER_MAX;
-            err = is_id ? add_behind_seals(removing, was.actor, was.counter, was.counter) : 0;
-        }
-    }
-    return err;
-}
-
 static void event_found(struct retention_read *reading)
 {
     assert(reading->read.kind == READ_EVENT);
@@ -352,7 +352,7 @@ static void event_found(struct retention_read *reading)
         (struct removal_count){.events = 1, .bytes = event.encoded.length};
     if (set_name(removing, event.name) ||
         counted_events_describe_one(&removing->counted, id, &removing->removal) ||
-        add_earlier_ids(removing, &event)) {
+        behind_seals_add_earlier_ids(&removing->behind_seals, removing->retention, &event)) {
         refuse_without_memory(removing);
     } else if (namespace_is_timer(event.name)) {
         refuse_request(removing, WIRE_INVALID_ARGUMENT,
@@ -391,7 +391,8 @@ static bool may_be_pattern(const struct removing *removing)
     const struct removal_count *count = &removing->call->reply.removed.count;
     struct bytes name = buffer_bytes(&removing->name);
     return memchr(name.data, '*', name.length) && count->events == 0 && !removing->is_partial &&
-           removing->counted.repeated.count == 0 && removing->timers.count == 0;
+           removing->counted.repeated.count == 0 && removing->timers.count == 0 &&
+           !removing->is_repeat;
 }
 
 // The count has not seen the events after a bound.
@@ -427,6 +428,7 @@ static void timers_step_done(struct retention_read *reading)
         return;
     }
     removing->call->reply.removed.count.is_at_least |= has_more || reading->read.result != 0;
+    removing->call->reply.removed.timers += removing->timers.count;
     end_count(removing);
 }
 
@@ -561,7 +563,7 @@ static void time_found(struct retention_read *reading)
     if (version_vector_copy(&removing->judged, &read->vector) ||
         retention_cut_at_seals(retention, &removing->judged) ||
         position_cover(&removing->removal.position, &removing->judged) ||
-        add_behind_seals(removing, 0, 1, COUNTER_MAX)) {
+        behind_seals_add(&removing->behind_seals, removing->retention, 0, 1, COUNTER_MAX)) {
         refuse_without_memory(removing);
         return;
     }
@@ -614,7 +616,7 @@ static int set_position(struct removing *removing, struct event_id before)
                                  entry->counter < last ? entry->counter : last);
     }
     version_vector_deinit(&held);
-    err = err ? err : add_behind_seals(removing, 0, 1, below);
+    err = err ? err : behind_seals_add(&removing->behind_seals, removing->retention, 0, 1, below);
     return err || !event_id_is_none(before)
                ? err
                : timers_removal_prepare(&removing->timers, removing->retention, &removing->removal,
@@ -752,6 +754,28 @@ void removes_turn(struct retention *retention)
     }
 }
 
+static void begin_removing(struct retention *retention, struct call *call, bool is_repeat)
+{
+    struct removing *removing = malloc(sizeof *removing);
+    if (!removing) {
+        retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
+        return;
+    }
+    *removing = (struct removing){
+        .retention = retention,
+        .call = call,
+        .is_repeat = is_repeat,
+        .writer.done = removal_written,
+        .removal.is_erasure = true,
+        .behind_seals = {.is_erasure = true, .is_behind_seals = true},
+        .timer.expired = waited_enough,
+    };
+    list_init(&removing->link);
+    list_append(&retention->removes, &removing->link);
+    retention->removes_count++;
+    find_events(removing);
+}
+
 void removes_take_request(struct retention *retention, struct call *call)
 {
     struct reason why_not;
@@ -771,21 +795,5 @@ void removes_take_request(struct retention *retention, struct call *call)
                          "too many removals are under way at this node: try again");
         return;
     }
-    struct removing *removing = malloc(sizeof *removing);
-    if (!removing) {
-        retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
-        return;
-    }
-    *removing = (struct removing){
-        .retention = retention,
-        .call = call,
-        .writer.done = removal_written,
-        .removal.is_erasure = true,
-        .behind_seals = {.is_erasure = true, .is_behind_seals = true},
-        .timer.expired = waited_enough,
-    };
-    list_init(&removing->link);
-    list_append(&retention->removes, &removing->link);
-    retention->removes_count++;
-    find_events(removing);
+    begin_removing(retention, call, false);
 }

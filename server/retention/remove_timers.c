@@ -95,3 +95,49 @@ int timers_removal_write(const struct timers_removal *timers, struct event_write
     }
     return err;
 }
+
+// The first read starts at the position of timers that the removal has seen, and later ones at the
+// newest position. The calendar still has the places of erased timers.
+enum firing_check timers_removal_check(struct timers_removal *timers,
+                                       const struct retention *retention, bool may_wait,
+                                       struct read *read)
+{
+    struct service *service = retention->service;
+    const uint64_t ordinal = store_port_ordinal(service->port);
+    if (!timers_removal_is_wanted(timers)) {
+        return CHECK_PASSED;
+    }
+    if (timers->check == CHECK_WAITS && !may_wait) {
+        return CHECK_REPEATS;
+    }
+    if (timers->check != CHECK_READS &&
+        (timers->check != CHECK_WAITS || ordinal == timers->checked_ordinal)) {
+        return timers->check;
+    }
+    buffer_deinit(&timers->query.from);
+    buffer_deinit(&timers->query.rows);
+    if (timers_removal_begin_count(timers, retention, read)) {
+        return CHECK_REPEATS;
+    }
+    timers->query.rows_max = 0;
+    if (timers->spread_ms == 0) {
+        timers->spread_ms = service_wall_ms(service);
+        timers->query.inside = &timers->removal.position.vector;
+    } else {
+        timers->checked_ordinal = ordinal;
+    }
+    return CHECK_READS;
+}
+
+bool timers_removal_take_check(struct timers_removal *timers, const struct read *read)
+{
+    bool is_first = timers->query.inside != NULL;
+    if (read->result != 0) {
+        timers->check = CHECK_REPEATS;
+    } else if (timers->query.next_due_ms <= timers->spread_ms) {
+        timers->check = CHECK_WAITS;
+    } else {
+        timers->check = is_first ? CHECK_PASSED : CHECK_REPEATS;
+    }
+    return is_first && timers->check == CHECK_WAITS;
+}

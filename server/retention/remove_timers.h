@@ -1,11 +1,21 @@
 // The part of `weir rm` that erases the timers of a namespace. It is a second removal, of their
 // SETs, and follows the removal of the events in the same append.
+//
+// Until the leader has that removal, it may fire such a timer, whose event then lies above the
+// position of the first one. If a timer was due in that time, the request is therefore repeated.
 #pragma once
 
 #include "proto/model/removal.h"
 #include "server/retention/event_writer.h"
 #include "server/retention/retention_read.h"
 #include "storage/timers_query.h"
+
+enum firing_check {
+    CHECK_READS,
+    CHECK_WAITS, // for the leader to pass the timers that it may have been firing
+    CHECK_PASSED,
+    CHECK_REPEATS,
+};
 
 // Zero-initialised, it erases nothing.
 struct timers_removal {
@@ -14,6 +24,9 @@ struct timers_removal {
     struct removal behind_seals;
     struct timers_query query;
     uint64_t count; // of the waiting timers
+    enum firing_check check;
+    uint64_t spread_ms;       // when the linked members had the removal; 0 before the first check
+    uint64_t checked_ordinal; // of the log, at the last check
 };
 
 void timers_removal_deinit(struct timers_removal *timers);
@@ -39,3 +52,12 @@ bool timers_removal_count(struct timers_removal *timers, const struct read *read
 // Adds the removals to the writer, if they are wanted. ERR_MEMORY.
 int timers_removal_write(const struct timers_removal *timers,
                          struct event_writer *writer) MUST_CHECK;
+
+// Call it in each turn once the removal has spread. CHECK_READS: the caller must submit `read`, and
+// pass it to timers_removal_take_check.
+enum firing_check timers_removal_check(struct timers_removal *timers,
+                                       const struct retention *retention, bool may_wait,
+                                       struct read *read);
+
+// Returns true if a wait begins, which the caller must limit.
+bool timers_removal_take_check(struct timers_removal *timers, const struct read *read);

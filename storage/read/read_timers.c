@@ -336,7 +336,7 @@ int read_timers(struct store *store, struct row_reader *reader, struct read *rea
     query->has_more = false;
     query->next_due_ms = TIMER_NONE_DUE;
     query->hides_by = read->view.hides_by;
-    int err = row_reader_timer_position(reader, NULL, &query->position);
+    int err = row_reader_timer_position(reader, query->inside, &query->position);
     if (err == 0) {
         err = answer_query(&loader, reader, query);
     }

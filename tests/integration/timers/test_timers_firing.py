@@ -267,6 +267,18 @@ def removing_some_targets_while_their_timers_fire_leaves_all_others(folder):
 
 
 @test
+def rm_leaves_no_event_of_the_timers_that_fire_meanwhile(folder):
+    with Cluster(folder, 3) as cluster:
+        for number in range(6):
+            node, name = cluster[number % 3 + 1], f"/gone/{number}"
+            set_timers(node, [f"{i}ms" for i in range(500)], name)
+            node.weir("rm", "-n", name, "--yes", seconds=PATIENCE)
+        set_timers(cluster[1], ["500ms"], "/last")
+        await_events(cluster[1], "/last", 1)
+        expect_equal(len(cluster[1].events("-n", "/gone/*")), 0)
+
+
+@test
 def timers_wait_while_the_disk_is_full(folder):
     with small_disk(folder, 64) as disk:
         node = Member(disk)
