@@ -2,9 +2,10 @@
 // go without a removal, like superseded checkpoints. A pass walks the lists of timer_lists.h, and
 // lists a chunk again for its next record.
 //
-// A SET goes by this node's own position, so that an erasure need not wait for other members. A
-// note goes only by the position that all members hold. So no member ever has a SET without the
-// record that has ended it, whatever is sealed later.
+// A fired SET goes by this node's own position, so that an erasure need not wait for other members.
+// A cancelled SET goes only when all members hold its CANCEL, because a seal could otherwise leave
+// the timer waiting on some of them. A note goes only by the position that all members hold. So no
+// member ever has a SET without the record that has ended it, whatever is sealed later.
 //
 // The positions come from the index, never from the log: the key of a fired timer must have passed
 // to its event before the SET goes.
@@ -267,15 +268,17 @@ static int find_bounds(struct sweep_timers *timers, struct row_reader *reader,
     timers->bounds = (struct timer_times){
         {[TIMER_LIST_SETS] = timers->position.due_ms, [TIMER_LIST_NOTES] = settled.due_ms}};
     for (uint32_t i = 0; i < indexed->count; i++) {
-        uint64_t *counter = &timers->bounds.of[TIMER_LIST_CANCELLED];
-        if (indexed->entries[i].actor >= SERIES_ACTOR_MIN &&
-            indexed->entries[i].counter > *counter) {
-            *counter = indexed->entries[i].counter;
-        }
+        const struct version_entry entry = indexed->entries[i];
+        uint64_t *bound = &timers->bounds.of[TIMER_LIST_CANCELLED];
+        uint64_t counter = version_vector_get(held_by_all, entry.actor);
+        counter = counter < entry.counter ? counter : entry.counter;
+        *bound = entry.actor >= SERIES_ACTOR_MIN && counter > *bound ? counter : *bound;
     }
     timers->ordinal = reader->watermark.ordinal;
-    *is_final_out =
-        includes_series(indexed, held) && timer_place_compare(settled, timers->position) == 0;
+    bool may_leave_cancels = timers->floors.of[TIMER_LIST_CANCELLED] != UINT64_MAX &&
+                             !includes_series(held_by_all, indexed);
+    *is_final_out = includes_series(indexed, held) && !may_leave_cancels &&
+                    timer_place_compare(settled, timers->position) == 0;
     return 0;
 }
 

@@ -331,6 +331,7 @@ START_TEST(timers_follow_the_model_through_sweeps_crashes_and_rebuilds)
         expect_list(PATTERNS[draw(&world, 5)]);
         expect_timer(&timers[draw(&world, timers_count)]);
     }
+    let_all_hold_the_log();
     sweep_all();
     for (size_t i = 0; i < timers_count; i++) {
         ck_assert(has_event(timers[i].place.id) == is_waiting(&timers[i]));
@@ -440,6 +441,26 @@ START_TEST(notes_stay_until_all_members_hold_a_later_position)
 }
 END_TEST
 
+START_TEST(a_cancelled_timer_stays_until_all_members_hold_its_cancel)
+{
+    setup(1);
+    erase_timers("/none");
+    add_set("/a", MINUTE_MS);
+    commit_records(1);
+    let_all_hold_the_log();
+    add_cancel(&timers[0]);
+    commit_records(1);
+    sweep_all();
+    sweep_all();
+    ck_assert(has_event(timers[0].place.id));
+    let_all_hold_the_log();
+    sweep_all();
+    ck_assert(!has_event(timers[0].place.id));
+    ck_assert(!store_step_sweep(world.log.store, sweep_ms + MINUTE_MS));
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(records_after_a_seal_count_neither_for_readers_nor_for_the_sweep)
 {
     setup(1);
@@ -531,12 +552,14 @@ START_TEST(a_key_counts_in_the_target_and_outlasts_a_cancel_as_a_stub)
     add_cancel(add_set_with("/a", 1, bytes_of_text("data"), &origin));
     commit_records(1);
     store_set_keeper_time(world.log.store, 1);
+    let_all_hold_the_log();
     sweep_all();
     ck_assert(!has_event(timers[0].place.id));
     restart(true);
     ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
     ck_assert(lookup.is_found && event_id_compare(lookup.row.id, timers[0].place.id) == 0);
     store_set_keeper_time(world.log.store, 100 * MINUTE_MS);
+    let_all_hold_the_log(); // the crash may have undone the sweep
     sweep_all();
     ck_assert_int_ge(look_up(&world, &lookup, 1, true), 0);
     ck_assert(!lookup.is_found);
@@ -601,6 +624,7 @@ int main(void)
     suite_add(suite, a_start_indexes_only_the_newest_timers_again);
     suite_add(suite, waiting_timers_give_the_sweep_no_work);
     suite_add(suite, notes_stay_until_all_members_hold_a_later_position);
+    suite_add(suite, a_cancelled_timer_stays_until_all_members_hold_its_cancel);
     suite_add(suite, records_after_a_seal_count_neither_for_readers_nor_for_the_sweep);
     suite_add(suite, a_damaged_timer_fails_the_read_until_it_is_repaired);
     suite_add(suite, a_list_cuts_large_data_and_refuses_a_foreign_start);
