@@ -5,6 +5,10 @@
 // A node that is restored without that removal could not tell its consumers about the holes. So
 // after a round that brought holes, another round fetches the events that the node got meanwhile.
 // The node itself may have got holes before their removals. The list names those as missing.
+//
+// The hole of a timer has no removal. A later record of the series explains it, and a backup that
+// ends before that record has neither the timer nor its event. So after holes in a series, a
+// barrier must show that the node has caught up.
 
 #include "client-cli/backup/backup_fetch.h"
 
@@ -14,6 +18,7 @@
 #include "client-cli/backup/backup_walk.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
+#include "proto/model/numbered.h"
 #include "proto/model/thin_chunk.h"
 
 enum { STRANDS_AT_ONCE = 4, ROUNDS_MAX = 16 };
@@ -95,6 +100,7 @@ static int take_chunks(struct backup_fetch *fetch, const struct strand *strand, 
         fetch->events += chunk_events(&header);
         if (header.gone != 0) {
             fetch->has_holes = fetch->has_any_holes = true;
+            fetch->may_lack_timers |= header.actor >= SERIES_ACTOR_MIN;
             raise_format(fetch->list, FORMAT_NUMBERED); // the cluster may just have been upgraded
         }
     }
@@ -306,20 +312,79 @@ int backup_fetch_save(struct backup_fetch *fetch, int (*save)(struct backup_fetc
     return status;
 }
 
+// Grows whenever the backup gets events of a series.
+static uint64_t sum_series(const struct backup_list *list)
+{
+    uint64_t sum = 0;
+    for (uint32_t i = 0; i < list->held_count; i++) {
+        sum += list->held[i].actor >= SERIES_ACTOR_MIN ? list->held[i].last : 0;
+    }
+    return sum;
+}
+
+// An interrupted run, perhaps at another node, may have fetched the holes.
+static bool misses_series(const struct backup_list *list)
+{
+    for (uint32_t i = 0; i < list->missing.count; i++) {
+        if (list->missing.entries[i].actor >= SERIES_ACTOR_MIN) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool needs_barrier(const struct backup_fetch *fetch)
+{
+    return fetch->may_lack_timers && fetch->list->format >= FORMAT_TIMERS;
+}
+
+// A node that neither passes the barrier nor moves on may be the last one left, so its backup
+// counts. Returns 0 or an exit status.
+static int fetch_after_barrier(struct backup_fetch *fetch, bool *is_partial_out)
+{
+    const struct weir_result *result;
+    const uint64_t before = sum_series(fetch->list);
+    uint64_t ticket = 0;
+    int err = weir_barrier(fetch->weir, NULL, &ticket);
+    int status = cli_answer(fetch->cli, fetch->weir, err, ticket, &result);
+    if (status != 0) {
+        fetch->obstacle = status < STATUS_SIGNAL ? BACKUP_NODE_LOST : fetch->obstacle;
+        return status;
+    }
+    fetch->may_lack_timers = fetch->is_catching_up = result->err != 0;
+    status = fetch_next_round(fetch, is_partial_out);
+    if (status == 0 && fetch->is_catching_up && sum_series(fetch->list) == before) {
+        fetch->may_lack_timers = fetch->is_catching_up = false;
+        cli_say("warning: this node cannot reach a leader. If it was catching up, the backup may "
+                "lack timers that have fired, and their events: run it again with a leader");
+    }
+    return status;
+}
+
 int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *source,
                      bool *is_partial_out)
 {
     *is_partial_out = false;
     progress_init(&fetch->progress, false, clock_now());
     int status = fetch_round(fetch, source, is_partial_out);
-    for (int round = 1; status == 0 && fetch->has_holes && !*is_partial_out; round++) {
+    fetch->may_lack_timers |= misses_series(fetch->list);
+    for (int round = 1;
+         status == 0 && (fetch->has_holes || needs_barrier(fetch)) && !*is_partial_out; round++) {
+        if (round == ROUNDS_MAX && fetch->is_catching_up) {
+            cli_say("this node is still catching up, and its backup could lack timers. The last "
+                    "complete backup is kept: run the command again later, or at another node");
+            fetch->obstacle = BACKUP_NODE_LOST;
+            status = STATUS_FAILURE;
+            break;
+        }
         if (round == ROUNDS_MAX) {
             cli_say("events are removed faster than the backup follows, so a node that is restored "
                     "from it tells all consumers that events may be gone. The next run adds the "
                     "newest removals");
             break;
         }
-        status = fetch_next_round(fetch, is_partial_out);
+        status = needs_barrier(fetch) ? fetch_after_barrier(fetch, is_partial_out)
+                                      : fetch_next_round(fetch, is_partial_out);
     }
     if (status == 0 && fetch->has_holes) {
         status = note_rest_as_missing(fetch);

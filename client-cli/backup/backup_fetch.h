@@ -42,10 +42,12 @@ struct backup_fetch {
     uint64_t events; // that were fetched
     enum backup_obstacle obstacle;
     struct backup_held broken;
-    bool has_continued; // the node did continue `broken` at first, so it contradicts itself
-    bool has_holes;     // this round has brought a thin chunk
-    bool has_any_holes; // any round has
-    struct buffer cut;  // scratch
+    bool has_continued;   // the node did continue `broken` at first, so it contradicts itself
+    bool has_holes;       // this round has brought a thin chunk
+    bool has_any_holes;   // any round has
+    bool may_lack_timers; // no barrier has followed the last hole in a series
+    bool is_catching_up;  // the last barrier has failed, and the series has grown since
+    struct buffer cut;    // scratch
 };
 
 // For `append`, after its last use of the chunks: lets `save` store the list of an unfinished run.

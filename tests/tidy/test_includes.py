@@ -157,6 +157,7 @@ TABLE = {
     "client-cli/backup": FOLLOWER
     + ["client-cli/bucket/bucket.h"]
     + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
+    + ["proto/model/numbered.h"]  # a hole in a series may be a timer
     + ["proto/model/thin_chunk.h"],  # a backup may end inside an empty range
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND,

@@ -705,7 +705,7 @@ unit_tests += {
       declare_dependency(
         link_args: [
           '-Wl,--wrap=weir_status,--wrap=weir_strand,--wrap=weir_push',
-          '-Wl,--wrap=weir_wait_result,--wrap=weir_result_cursor',
+          '-Wl,--wrap=weir_wait_result,--wrap=weir_result_cursor,--wrap=weir_barrier',
         ],
       ),
     ],
