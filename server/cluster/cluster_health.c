@@ -48,6 +48,18 @@ static void check_damage(const struct cluster *cluster, struct alarm_set *set)
                 status.damaged_chunks, status.repaired_chunks, range);
 }
 
+static void check_dropped_timers(const struct reissue *reissue, struct alarm_set *set)
+{
+    if (!reissue->is_running && reissue->timers_dropped + reissue->cancels_dropped > 0) {
+        alarm_raise(set, ALARM_STORED_AGAIN, 0,
+                    "timers and cancels after the seal of a series are not stored again (timers: "
+                    "%llu, cancels: %llu). Those timers do not fire any more, and the cancelled "
+                    "ones may fire. Repeat them, with the help of `weir timers list`",
+                    (unsigned long long)reissue->timers_dropped,
+                    (unsigned long long)reissue->cancels_dropped);
+    }
+}
+
 void cluster_publish_alarms(struct cluster *cluster)
 {
     struct alarm_set set = *replica_alarms(cluster->replica);
@@ -56,6 +68,7 @@ void cluster_publish_alarms(struct cluster *cluster)
     }
     cluster_access_raise_alarms(cluster, &set);
     check_damage(cluster, &set);
+    check_dropped_timers(&cluster->reissue, &set);
     cluster_check_clock(cluster, &set);
     retention_raise_alarms(cluster->retention, &set);
     timer_watch_raise_alarm(cluster->timer_watch, &set);

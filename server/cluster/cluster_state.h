@@ -97,6 +97,11 @@ struct reissue {
     uint32_t runs_count;
     uint32_t runs_capacity;
     uint64_t events_count; // so far
+
+    // Records of timers are not stored again. The counts add up until the node restarts.
+    uint64_t timers_dropped;
+    uint64_t cancels_dropped;
+    struct event_id counted; // the last such record, because a piece may be built twice
 };
 
 struct repair {

@@ -8,6 +8,7 @@
 #include "proto/model/parked_event.h"
 #include "proto/model/removal.h"
 #include "proto/model/subscription_event.h"
+#include "proto/model/timer.h"
 #include "server/cluster/cluster_state.h"
 
 // The event's attributes and one more; the parent has a place of its own. An event that has no room
@@ -173,12 +174,24 @@ static int add_system_event(struct reissue *reissue, const struct event *event, 
     return err || reissue->events.length == before ? err : count_event(reissue, before);
 }
 
+static void count_timer_record(struct reissue *reissue, const struct event *event,
+                               struct event_id id)
+{
+    struct timer_row timer;
+    struct timer_note note;
+    if (id.actor != reissue->counted.actor || id.counter > reissue->counted.counter) {
+        reissue->counted = id;
+        reissue->timers_dropped += timer_set_decode(event, id, &timer);
+        reissue->cancels_dropped += timer_note_decode(event, &note) && note.kind == TIMER_CANCEL;
+    }
+}
+
 static int add_chunk(struct reissue *reissue, const struct chunk_header *header, struct bytes chunk,
                      struct buffer *scratch)
 {
     struct bytes body;
     bool is_system = (header->flags & CHUNK_HAS_SYSTEM) != 0;
-    if (is_system && !reissue->is_system) {
+    if (is_system && !reissue->is_system && header->actor < SERIES_ACTOR_MIN) {
         return 0; // what the system said under the old actor is its business
     }
     bool has_receipt = reissued_before_has_chunk(reissue, chunk);
@@ -192,6 +205,7 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
             continue;
         }
         if (is_system && !is_copy_of_job(&event)) {
+            count_timer_record(reissue, &event, id);
             err = add_system_event(reissue, &event, id);
             continue;
         }

@@ -226,9 +226,9 @@ def a_member_that_joins_after_the_sweep_can_lead(folder):
 # --- Backups -------------------------------------------------------------------------------------
 
 
-def restore(folder, location):
+def restore(folder, location, *options):
     node = Member(os.path.join(folder, "restored"))
-    run_restore(location, node.data)
+    run_restore(location, node.data, *options)
     return node
 
 
@@ -251,6 +251,50 @@ def a_restore_fires_the_timers_that_waited_at_the_last_backup(folder):
     restored.stop()
     restored.options = []
     expect_equal(fired_ids(restored.start(), 98), [*fired, *later[1:]])
+
+
+@test
+def a_backup_with_swept_timers_warns_only_if_its_node_has_no_leader(folder):
+    with Cluster(folder, 2) as cluster:
+        node = cluster[1]
+        fired, _, later = set_mixture(node, 5)
+        sweep_now(node, 10)
+        expect("warning" not in node.weir("backup", f"{folder}/first").stderr, "it warns")
+        cluster[2].kill()
+        result = node.weir("backup", f"{folder}/second", status=NOT_REACHED, seconds=SECONDS)
+        expect_words(result.stderr, "cannot reach a leader", "may lack timers")
+    restored = restore(folder, f"{folder}/second")
+    expect_equal(fired_ids(start_later(restored), 10), [*fired, *later])
+
+
+@test
+def the_alarm_counts_the_timers_and_cancels_after_a_seal(folder):
+    with Cluster(folder, 3) as cluster:
+        first, holder, lost = cluster[1], cluster[2], cluster[3]
+        produce = ("produce", "-n", "/t/a", "-d", "x", "--delay", "1h", "--timeout", "60s")
+        (kept,) = first.weir(*produce, seconds=SECONDS).lines
+        cluster.wait_equal()
+        first.stop()
+        for _ in range(2):
+            holder.weir(*produce, seconds=SECONDS)
+        expect(cancel(holder, kept), "the timer is not cancelled")
+        lost.kill()
+        holder.kill()
+        first.start()
+        wait_until(first.may_produce, "node 1 produces alone", SECONDS)
+        for actor in ("2", "3"):
+            first.weir("cluster", "retire", actor, "--force", "--yes", seconds=SECONDS)
+        (new,) = first.weir(*produce, seconds=SECONDS).lines
+        holder.start().weir("backup", f"{folder}/backup", status=None, seconds=SECONDS)
+        holder.kill()
+        heir = restore(folder, f"{folder}/backup", "--join").start_with(first)
+        wait_until(
+            lambda: any("(timers: 2, cancels: 1)" in alarm["text"] for alarm in heir.alarms()),
+            "the alarm with the counts",
+            SECONDS,
+        )
+        expect_equal(waiting_ids(first), [kept, new])
+        wait_until(lambda: waiting_ids(heir) == [kept, new], "the same timers", SECONDS)
 
 
 def claim_format_3(location):

@@ -9,6 +9,7 @@
 #include "proto/model/parked_event.h"
 #include "proto/model/series_event.h"
 #include "proto/model/subscription_event.h"
+#include "proto/model/timer.h"
 #include "server/cluster/cluster_state.h"
 #include "storage/removal/due_list.h"
 #include "storage/removal/gone.h"
@@ -429,10 +430,44 @@ START_TEST(copies_of_a_series_are_plain_and_have_no_terms)
 }
 END_TEST
 
+START_TEST(dropped_timers_and_cancels_are_counted_once)
+{
+    struct buffer body = {0};
+    struct buffer chunk = {0};
+    const struct event event = {.name = bytes_of_text("/a"), .data = bytes_of("x", 1)};
+    const struct timer_place place = {1, {1, SERIES_ACTOR_MIN}};
+    const struct timer_note notes[] = {{TIMER_CANCEL, place, event.name},
+                                       {.kind = TIMER_FIRED, .place = place}};
+    struct chunk_header header = {
+        .flags = CHUNK_HAS_SYSTEM, .actor = SERIES_ACTOR_MIN, .count = 4, .first = 1};
+    for (size_t i = 0; i < 2; i++) {
+        ck_assert_int_eq(timer_set_append(&body, &event, 1, false, NULL), 0);
+        ck_assert_int_eq(timer_note_append(&body, &notes[i]), 0);
+    }
+    ck_assert_int_eq(chunk_append(&chunk, &header, buffer_bytes(&body), NULL), 0);
+    struct reissue reissue = {.actor = SERIES_ACTOR_MIN,
+                              .block = block_new(BLOCK_CHUNKS, chunk.length)};
+    ck_assert_ptr_nonnull(reissue.block);
+    memcpy(reissue.block->data, chunk.data, chunk.length);
+    reissue.block->length = chunk.length;
+    for (int round = 0; round < 2; round++) {
+        ck_assert_int_eq(reissue_build_piece(&reissue), 0);
+        ck_assert_uint_eq(reissue.events.length, 0);
+        ck_assert_uint_eq(reissue.timers_dropped, 2);
+        ck_assert_uint_eq(reissue.cancels_dropped, 1);
+    }
+    block_unref(reissue.block);
+    reissue_pieces_deinit(&reissue);
+    buffer_deinit(&body);
+    buffer_deinit(&chunk);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("reissue");
     suite_add(suite, events_of_a_branch_are_stored_again);
+    suite_add(suite, dropped_timers_and_cancels_are_counted_once);
     suite_add(suite, the_copy_is_due_together_with_its_original);
     suite_add(suite, many_small_events_of_a_branch_are_stored_again);
     suite_add(suite, an_event_without_room_for_its_old_id_is_stored_again);
