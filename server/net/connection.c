@@ -8,6 +8,10 @@
 //
 // A client that did nothing wrong may pause before the last bytes of its answer for as long as it
 // may pause before any others: the connection stays until they have left the socket.
+//
+// When the node stops, an HTTP client cannot tell whether a request that crossed the close was
+// executed. So idle HTTP connections stay for a short grace, in which requests are refused. After
+// it they get the refusal unasked, and a request that is still on its way reads that as its answer.
 #include "server/net/connection.h"
 
 #include <assert.h>
@@ -31,6 +35,7 @@ enum {
     SPARE_CROWDED_MS = 200, // and for so long while others wait for one
     ENDING_MS = 3000,
     LINGERING_MS = 1000,
+    LINGERING_AT_STOP_MS = LINGERING_MS - SHUTDOWN_GRACE_MS, // counted from the end of the grace
     LOOK_MS = 30000,      // so often it is looked whether the other machine is there,
     VANISHED_MS = 100000, // which is given up then: after as long as by keep-alive (listener.c)
 };
@@ -220,6 +225,11 @@ static const void *settings_of(const struct net_config *config, const struct fro
     return NULL;
 }
 
+static bool speaks_http(const struct connection *connection)
+{
+    return connection->ops != NULL && connection->ops->protocol == PROTOCOL_HTTP;
+}
+
 void connection_attach(struct connection *connection, struct loop *loop, struct bytes fresh)
 {
     struct frontend_config config = {
@@ -243,6 +253,10 @@ void connection_attach(struct connection *connection, struct loop *loop, struct 
     }
     if (list_is_empty(&connection->node)) {
         list_append(&loop->connections, &connection->node);
+    }
+    if (loop->is_shutting_down && !speaks_http(connection)) {
+        connection_kill(connection); // without a welcome, its client sends no request
+        return;
     }
     int err = connection->ops->open(&config, &connection->frontend);
     if (err != 0) {
@@ -299,6 +313,24 @@ static bool waits_for_reader(const struct connection *connection)
     return ev_is_active(&connection->writable) || socket_has_unsent(connection->fd);
 }
 
+static struct instant lingering_end(const struct loop *loop)
+{
+    if (!loop->is_shutting_down) {
+        return instant_add(loop->now, duration_ms(LINGERING_MS));
+    }
+    bool is_grace_over = instant_reached(loop->grace_until, loop->now);
+    return instant_add(is_grace_over ? loop->now : loop->grace_until,
+                       duration_ms(LINGERING_AT_STOP_MS));
+}
+
+void connection_note_discarded(struct connection *connection)
+{
+    assert(connection->state == CONNECTION_LINGERING);
+    if (connection->loop->is_shutting_down && speaks_http(connection)) {
+        connection->end_by = lingering_end(connection->loop); // it may read only after its body
+    }
+}
+
 void connection_linger(struct connection *connection)
 {
     struct loop *loop = connection->loop;
@@ -308,7 +340,7 @@ void connection_linger(struct connection *connection)
         return;
     }
     connection->state = CONNECTION_LINGERING;
-    connection->end_by = instant_add(loop->now, duration_ms(LINGERING_MS));
+    connection->end_by = lingering_end(loop);
     ev_io_stop(loop->ev, &connection->writable);
     if (!connection->has_ended) {
         ev_io_start(loop->ev, &connection->readable);
@@ -341,6 +373,10 @@ static void arm(struct connection *connection)
     struct instant due = deadline(connection);
     if (connection->place == PLACE_SPARE && connection->state != CONNECTION_DEAD) {
         due = instant_earlier(due, instant_add(loop->now, duration_ms(SPARE_CROWDED_MS)));
+    }
+    if (loop->is_shutting_down && connection->state != CONNECTION_DEAD &&
+        !instant_reached(loop->grace_until, loop->now)) {
+        due = instant_earlier(due, loop->grace_until);
     }
     if (due.ns >= connection->armed.ns) {
         return;
@@ -491,10 +527,49 @@ static void drop_inbox(struct connection *connection)
     upload_charge(connection);
 }
 
+// The grace is over, and the connection has not said what it speaks. If it has sent nothing and may
+// still send an HTTP request, it is opened as HTTP, so that it gets the refusal.
+static void end_greeting(struct connection *connection)
+{
+    const struct net_config *config = &connection->loop->net->config;
+    bool may_send_http = connection->state == CONNECTION_SECURING
+                             ? tls_is_established(connection->tls)
+                             : connection_refusal(connection) == NULL;
+    if (may_send_http && connection->inbox.length == 0) {
+        for (size_t i = 0; i < config->frontends_count; i++) {
+            connection->ops = config->frontends[i].ops;
+            if (speaks_http(connection)) {
+                connection_attach(connection, connection->loop, bytes_of(NULL, 0));
+                return;
+            }
+        }
+    }
+    connection_kill(connection);
+}
+
+// The node stops, and the connection has answered and sent everything.
+static void end_idle(struct connection *connection)
+{
+    struct loop *loop = connection->loop;
+    struct frontend *frontend = connection->frontend;
+    if (!speaks_http(connection)) {
+        finish_sending(connection);
+    } else if (instant_reached(loop->grace_until, loop->now)) {
+        int err = frontend->ops->refuse(frontend, inbox_bytes(&connection->inbox),
+                                        TEXT_NODE_STOPPING, loop->now);
+        connection_end(connection, err != 0);
+    }
+}
+
 bool connection_flush(struct connection *connection)
 {
     struct loop *loop = connection->loop;
     size_t sent = 0;
+    if (loop->is_shutting_down && instant_reached(loop->grace_until, loop->now) &&
+        (connection->state == CONNECTION_GREETING || connection->state == CONNECTION_SECURING)) {
+        end_greeting(connection);
+        return false;
+    }
     if (connection->state == CONNECTION_ENDING) {
         drop_inbox(connection); // it may be long before the last bytes are sent
     }
@@ -519,7 +594,11 @@ bool connection_flush(struct connection *connection)
                     (connection->state == CONNECTION_OPEN && loop->is_shutting_down);
         if (is_all && ends &&
             (connection->is_refused || connection->frontend->ops->is_idle(connection->frontend))) {
-            finish_sending(connection);
+            if (connection->state == CONNECTION_OPEN) {
+                end_idle(connection);
+            } else {
+                finish_sending(connection);
+            }
         }
     }
     arm(connection);

@@ -141,6 +141,8 @@ const char *connection_refusal(const struct connection *connection);
 void connection_end(struct connection *connection, bool is_refused);
 // Sends no more, and waits for the peer to close, or some time.
 void connection_linger(struct connection *connection);
+// A lingering connection has received bytes. During a stop, an HTTP client gets more time then.
+void connection_note_discarded(struct connection *connection);
 // At once.
 void connection_kill(struct connection *connection);
 // Only the end of a turn calls this, and net_free.

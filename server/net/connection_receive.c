@@ -343,6 +343,8 @@ static void discard(struct connection *connection)
     ssize_t got = read(connection->fd, connection->loop->receive, RECEIVE_BYTES);
     if (got <= 0) {
         receive_end(connection, got);
+    } else {
+        connection_note_discarded(connection);
     }
 }
 

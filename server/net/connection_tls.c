@@ -32,12 +32,18 @@ bool connection_begins_tls(const struct connection *connection)
 
 void connection_give_tls(struct connection *connection)
 {
-    struct net *net = connection->loop->net;
+    struct loop *first = connection->loop;
+    struct net *net = first->net;
     if (connection->place == PLACE_SPARE) {
         net_refuse_client(net);
     }
     connection_detach(connection);
-    if (!loop_give(net_choose_loop(net, true), connection)) {
+    if (loop_give(net_choose_loop(net, true), connection)) {
+        return;
+    }
+    if (atomic_load(&net->is_shutting_down)) {
+        connection_secure(connection, first); // the other loops may have ended
+    } else {
         connection_kill(connection);
     }
 }
@@ -48,7 +54,7 @@ void connection_secure(struct connection *connection, struct loop *loop)
     connection->state = CONNECTION_SECURING;
     list_append(&loop->connections, &connection->node);
     connection->tls = tls_context_connect(loop->net->config.tls, connection->fd, false);
-    if (connection->tls == NULL || loop->is_shutting_down) {
+    if (connection->tls == NULL) {
         connection_kill(connection);
         return;
     }

@@ -8,10 +8,15 @@
 // Beyond connections_max there are a few reserved places (enum connection_place). When those are
 // taken too, new connections stay in the kernel's queue until one is free, so that none is closed
 // without an answer.
+//
+// Closing a listener resets the connections in its queue and in their handshake, whose clients may
+// have sent a request. So a stop first drops new SYNs for two round trips, and empties the queue.
+// The sender of a dropped SYN is refused when it repeats it.
 #include "server/net/listener.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/filter.h>
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -36,6 +41,9 @@ enum {
     OWNER_CONNECTIONS_MAX = 16,
     SPARE_CONNECTIONS_MAX = 64,
     ACCEPTS_PER_TURN = 64,
+    CLOSING_US_MIN = 1000,
+    CLOSING_US_MAX = 250 * 1000,
+    TCP_FLAGS_OFFSET = 13,
     KEEPALIVE_IDLE_SECONDS = 60,
     KEEPALIVE_INTERVAL_SECONDS = 10,
     KEEPALIVE_PROBES = 4,
@@ -168,6 +176,16 @@ static bool waits_for_place(struct listener *listener)
     return true;
 }
 
+static void note_round_trip(struct listeners *listeners, int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof info;
+    if (getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) == 0) {
+        uint32_t faded_us = listeners->round_trip_us - listeners->round_trip_us / 64;
+        listeners->round_trip_us = info.tcpi_rtt > faded_us ? info.tcpi_rtt : faded_us;
+    }
+}
+
 static bool accept_one(struct listener *listener)
 {
     struct loop *loop = listener->all->loop;
@@ -188,6 +206,9 @@ static bool accept_one(struct listener *listener)
         net_refuse_client(net);
         close(fd);
         return true;
+    }
+    if (!listener->is_unix) {
+        note_round_trip(listener->all, fd);
     }
     char peer_name[PEER_NAME_MAX + 1];
     name_peer(listener, fd, &address, length, peer_name);
@@ -218,18 +239,16 @@ static void on_pause_over(struct ev_loop *ev, ev_timer *watcher, int events)
     listeners_start(container_of(watcher, struct listeners, pause));
 }
 
-void listeners_init(struct listeners *listeners, struct loop *loop)
+static void on_closing(struct ev_loop *ev, ev_timer *watcher, int events)
 {
-    listeners->loop = loop;
-    listeners->count = 0;
-    ev_init(&listeners->pause, on_pause_over);
-}
-
-void listeners_start(struct listeners *listeners)
-{
+    struct listeners *listeners = container_of(watcher, struct listeners, closing);
     for (unsigned i = 0; i < listeners->count; i++) {
-        ev_io_start(listeners->loop->ev, &listeners->items[i].acceptable);
+        for (int accepted = 0; accepted <= SOMAXCONN && accept_one(&listeners->items[i]);) {
+            accepted++;
+        }
     }
+    listeners_close(listeners);
+    net_shut_down_loops(listeners->loop->net);
 }
 
 static void remove_socket_file(const struct listener *listener)
@@ -240,6 +259,54 @@ static void remove_socket_file(const struct listener *listener)
         status.st_ino == listener->inode) {
         WRITE_AS(file_owner_of_file(path));
         unlink(path);
+    }
+}
+
+// If this fails, the listener takes connections until it is closed.
+static void bar_new_connections(const struct listener *listener)
+{
+    struct sock_filter drop_syn[] = {
+        BPF_STMT(BPF_LD | BPF_B | BPF_ABS, TCP_FLAGS_OFFSET),
+        BPF_JUMP(BPF_JMP | BPF_JSET | BPF_K, TH_SYN, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, 0),
+        BPF_STMT(BPF_RET | BPF_K, UINT32_MAX),
+    };
+    struct sock_fprog program = {.len = sizeof drop_syn / sizeof *drop_syn, .filter = drop_syn};
+    if (listener->is_unix) {
+        remove_socket_file(listener);
+    } else {
+        (void)setsockopt(listener->fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program);
+    }
+}
+
+void listeners_stop(struct listeners *listeners)
+{
+    if (listeners->is_stopping) {
+        return;
+    }
+    listeners->is_stopping = true;
+    for (unsigned i = 0; i < listeners->count; i++) {
+        bar_new_connections(&listeners->items[i]);
+    }
+    uint64_t wait_us = CLOSING_US_MIN + 2 * (uint64_t)listeners->round_trip_us;
+    wait_us = wait_us < CLOSING_US_MAX ? wait_us : CLOSING_US_MAX;
+    ev_now_update(listeners->loop->ev);
+    ev_timer_set(&listeners->closing, (double)wait_us / 1e6, 0.0);
+    ev_timer_start(listeners->loop->ev, &listeners->closing);
+}
+
+void listeners_init(struct listeners *listeners, struct loop *loop)
+{
+    listeners->loop = loop;
+    listeners->count = 0;
+    ev_init(&listeners->pause, on_pause_over);
+    ev_init(&listeners->closing, on_closing);
+}
+
+void listeners_start(struct listeners *listeners)
+{
+    for (unsigned i = 0; i < listeners->count; i++) {
+        ev_io_start(listeners->loop->ev, &listeners->items[i].acceptable);
     }
 }
 

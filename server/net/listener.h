@@ -29,6 +29,9 @@ struct listeners {
     struct complaint no_files;
     struct loop *asked_loop;    // the last one that was asked to close a silent connection, or NULL
     struct instant asked_until; // new connections wait so long for that
+    uint32_t round_trip_us;     // about the longest of the recent handshakes
+    ev_timer closing;           // the handshakes that had begun before the stop are complete
+    bool is_stopping;
 };
 
 void listeners_init(struct listeners *listeners, struct loop *loop);
@@ -38,4 +41,7 @@ int listeners_add_tcp(struct listeners *listeners, const char *host, uint16_t po
 int listeners_add_unix(struct listeners *listeners, const char *path,
                        struct reason *reason) MUST_CHECK;
 void listeners_start(struct listeners *listeners);
+// Takes no new connections, accepts all that have begun, closes the listeners, and then calls
+// net_shut_down_loops. Twice is fine.
+void listeners_stop(struct listeners *listeners);
 void listeners_close(struct listeners *listeners); // twice is fine

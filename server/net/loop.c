@@ -62,7 +62,8 @@ void loop_call(struct loop *loop)
 bool loop_give(struct loop *loop, struct connection *connection)
 {
     pthread_mutex_lock(&loop->arrivals_lock);
-    bool fits = loop->arrivals_count < LOOP_ARRIVALS_MAX;
+    bool fits =
+        loop->arrivals_count < LOOP_ARRIVALS_MAX && !atomic_load(&loop->net->is_shutting_down);
     if (fits) {
         connection->is_counted = true;
         list_append(&loop->arrivals, &connection->node);
@@ -91,11 +92,10 @@ static struct connection *take_arrival(struct loop *loop)
 static void begin_shutdown(struct loop *loop)
 {
     loop->is_shutting_down = true;
-    loop->shutdown_by = instant_add(loop->now, duration_ms(SHUTDOWN_MS));
+    loop->grace_until = instant_add(loop->now, duration_ms(SHUTDOWN_GRACE_MS));
     ev_timer_set(&loop->over, SHUTDOWN_MS / 1e3, SHUTDOWN_STORE_MS / 1e3);
     ev_timer_start(loop->ev, &loop->over);
     if (loop->index == 0) {
-        listeners_close(&loop->net->listeners);
         dialer_close(&loop->net->dialer);
     }
     service_shut_down(loop->service);
@@ -103,9 +103,7 @@ static void begin_shutdown(struct loop *loop)
     LIST_FOR_EACH(&loop->connections, node)
     {
         struct connection *connection = container_of(node, struct connection, node);
-        if (connection->state == CONNECTION_GREETING || connection->state == CONNECTION_SECURING) {
-            connection_kill(connection);
-        } else if (connection->state != CONNECTION_DEAD) {
+        if (connection->state != CONNECTION_DEAD) {
             connection_touch(connection);
         }
     }
@@ -134,6 +132,8 @@ static void shutdown_is_over(struct loop *loop)
 static void answer_call(struct loop *loop)
 {
     atomic_store(&loop->pong, atomic_load(&loop->ping));
+    // Read before the arrivals are taken: once it is set, loop_give adds no more.
+    bool is_shutting_down = atomic_load(&loop->net->is_shutting_down);
     struct connection *connection;
     while ((connection = take_arrival(loop)) != NULL) {
         if (connection->ops == NULL) {
@@ -145,7 +145,10 @@ static void answer_call(struct loop *loop)
     if (atomic_load(&loop->silent.is_place_wanted)) {
         connection_close_silent(loop);
     }
-    if (!loop->is_shutting_down && atomic_load(&loop->net->is_shutting_down)) {
+    if (loop->index == 0 && atomic_load(&loop->net->is_told_to_stop)) {
+        listeners_stop(&loop->net->listeners);
+    }
+    if (is_shutting_down && !loop->is_shutting_down) {
         begin_shutdown(loop);
     }
     net_notify(loop->net);

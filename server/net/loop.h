@@ -17,6 +17,7 @@ struct connection;
 
 enum {
     LOOP_ARRIVALS_MAX = 1024, // connections on their way into one loop
+    SHUTDOWN_GRACE_MS = 500,  // a request that is on its way may arrive within
     SHUTDOWN_MS = 3000,       // what is accepted is answered within
     SHUTDOWN_STORE_MS = 1000, // and what is in flight in the store comes back within
 };
@@ -65,7 +66,7 @@ struct loop {
     struct complaint silent_closed;
     bool is_fatal;
     bool is_shutting_down;
-    struct instant shutdown_by;
+    struct instant grace_until;
     bool is_stuck; // ended with something in flight
 
     // shared with other threads

@@ -249,13 +249,21 @@ void net_refuse_plain_peer(const struct connection *connection)
     }
 }
 
-void net_shut_down(struct net *net)
+void net_shut_down_loops(struct net *net)
 {
     atomic_store(&net->is_shutting_down, true);
     for (unsigned i = 0; i < net->config.loops_count; i++) {
-        if (net->loops[i].has_thread) {
-            loop_call(&net->loops[i]);
-        }
+        loop_call(&net->loops[i]);
+    }
+}
+
+void net_shut_down(struct net *net)
+{
+    atomic_store(&net->is_told_to_stop, true);
+    if (net->loops[0].has_thread) {
+        loop_call(&net->loops[0]);
+    } else {
+        net_shut_down_loops(net);
     }
 }
 

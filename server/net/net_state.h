@@ -20,7 +20,8 @@ struct net {
     struct complaint too_many_peers;
     struct complaint plain_peers;
     int event_fd;
-    atomic_bool is_shutting_down;
+    atomic_bool is_told_to_stop;  // so the first loop closes the listeners,
+    atomic_bool is_shutting_down; // and then sets this for all loops
     atomic_bool is_fatal;
     atomic_uint running_count;
     atomic_ullong places_taken[PLACES];
@@ -33,6 +34,8 @@ struct net {
 // Any loop's thread.
 void net_report_fatal(struct net *net, const struct reason *reason);
 void net_notify(struct net *net);
+// The listeners are closed: tells all loops to shut down.
+void net_shut_down_loops(struct net *net);
 // The loop with the fewest connections; `is_busy`: not the first, if there are others.
 struct loop *net_choose_loop(struct net *net, bool is_busy);
 // Say in the log that there are too many; the first loop's thread.

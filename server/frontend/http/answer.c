@@ -155,6 +155,7 @@ static void out_head(struct http *http, unsigned status, const char *type, const
     struct json_writer to = {.out = &http->out};
     assert(!http->has_begun);
     http->has_begun = true;
+    http->keeps_alive = http->keeps_alive && !readiness_is_stopping(http->config.service);
     http->piece_at = http->out.length;
     json_write_format(&to,
                       "HTTP/1.1 %u %s\r\nDate: %s\r\nX-Content-Type-Options: nosniff\r\n"

@@ -273,7 +273,7 @@ static int ask_route(struct http *http, struct http_request *request)
     static const struct http_route barrier = {.ask = ask_barrier, .take = take_barrier};
     struct bytes path = request->target.raw_path;
     char verbs[HTTP_VERBS_SIZE];
-    http->keeps_alive = request->head.keeps_alive && !readiness_is_stopping(http->config.service);
+    http->keeps_alive = request->head.keeps_alive;
     http->route = http_route_find(request->head.verb, path, &request->rest);
     if (http->route == NULL && !http_route_verbs(path, verbs)) {
         return http_answer_problem(
@@ -451,11 +451,20 @@ static bool http_waits_for_cluster(const struct frontend *frontend)
     return http->session != NULL && session_waits_for_cluster(http->session);
 }
 
-// The rest of the body is read and dropped, as after any other early answer.
+// The rest of the body is read and dropped, as after any other early answer. A node that shuts down
+// also refuses a request of which nothing has arrived yet.
 static int http_refuse(struct frontend *frontend, struct bytes begun, const char *why,
                        struct instant now)
 {
     struct http *http = http_of(frontend);
+    if (readiness_is_shutting_down(http->config.service) && http_is_idle(frontend)) {
+        if (!http->is_over) {
+            begin_request(http, now);
+            http->is_event_source = false;
+            http_answer_error(http, WIRE_SHUTTING_DOWN, bytes_of_text(why));
+        }
+        return 0;
+    }
     if (!http->is_receiving && !http->is_waiting) {
         return ERR_BUSY; // the client does not read its answers
     }

@@ -3,12 +3,18 @@
 cost little, and delay nobody."""
 
 import contextlib
+import itertools
 import json
+import os
 import random
 import re
 import resource
+import signal
 import socket
+import ssl
+from concurrent.futures import ThreadPoolExecutor
 
+from harness.certificates import Authority
 from harness.raw_http import answers_in, open_tails, read_to_end, request
 from harness.weir_test import REDUCED, SLOWNESS, Server
 from harness.weir_test import expect, expect_equal, main, test, test_seed, wait_until
@@ -235,6 +241,114 @@ def clients_that_never_read_hold_nobody_up(folder):
     for connection in silent:
         connection.close()
     wait_until(lambda: server.status()["connections"] == 1, "them to be gone", 30 * SLOWNESS)
+
+
+def expect_told_of_stop(received: bytes, who: str) -> None:
+    answers = [(status, json.loads(body)["type"]) for status, body in answers_in(received)]
+    expect_equal(answers, [(503, "urn:weir:shutting_down")], f"the answers to {who}")
+    expect(b"Connection: close\r\n" in received, f"{who} is not told of the close", received)
+
+
+def use_once(connection: socket.socket) -> socket.socket:
+    connection.sendall(request("HEAD /livez"))
+    expect(connection.recv(1 << 16).endswith(b"\r\n\r\n"), "the answer is not whole")
+    return connection
+
+
+@test
+def a_stop_refuses_requests_that_cross_the_close(folder: str) -> None:
+    authority = Authority(os.path.join(folder, "authority"))
+    certificate, key = authority.sign("node", "IP:127.0.0.1")[:2]
+    server = Server(folder, "--tls-certificate", certificate, "--tls-key", key, "--io-threads=3")
+    context = ssl.create_default_context(cafile=authority.file)
+    late = request("POST /events/late", body=b"x")
+    connections = {
+        "idle": use_once(server.connect()),
+        "fresh": server.connect(),
+        "idle TLS": use_once(context.wrap_socket(server.connect(), server_hostname="127.0.0.1")),
+        "fresh TLS": context.wrap_socket(server.connect(), server_hostname="127.0.0.1"),
+        "half a head": server.connect(),
+    }
+    connections["half a head"].sendall(late[:20])
+    redis = server.connect()
+    redis.sendall(b"*1\r\n$4\r\nPING\r\n")
+    expect_equal(redis.recv(100), b"+PONG\r\n")
+    server.process.signal(signal.SIGTERM)
+    expect_equal(read_to_end(redis), b"", "what another protocol gets")
+    for name, connection in connections.items():
+        first = connection.recv(1)
+        with contextlib.suppress(OSError):
+            connection.sendall(late[20:] if name == "half a head" else late)
+        expect_told_of_stop(first + read_to_end(connection), name)
+    expect_equal(server.process.wait(5), 0, "exit status")
+    expect_equal(server.start().events("-n", "/late"), [], "the stored events")
+
+
+@test
+def a_stop_answers_connections_that_were_not_accepted_yet(folder: str) -> None:
+    server = Server(folder, "--io-threads=3")
+    server.process.signal(signal.SIGSTOP)
+    connections = [server.connect() for _ in range(300)]
+    for number, connection in enumerate(connections):
+        connection.sendall(request("POST /events/a", "Connection: close", body=b"%d" % number))
+    server.process.signal(signal.SIGTERM)
+    server.process.signal(signal.SIGCONT)
+    stored = []
+    for number, connection in enumerate(connections):
+        with connection:
+            received = read_to_end(connection)
+        if received.startswith(b"HTTP/1.1 201 "):
+            stored.append(number)
+        else:
+            expect_told_of_stop(received, f"connection {number}")
+    expect_equal(server.process.wait(5), 0, "exit status")
+    expect_equal(sorted(int(each["data"]) for each in server.start().events("-n", "/a")), stored)
+
+
+def produce_until_refused(server: Server, name: str, headers: list[str], stored: list[str]) -> None:
+    """Fails if a request gets no answer. A connection that is refused has carried no request."""
+    connection = None
+    for number in itertools.count():
+        try:
+            connection = connection or server.connect()
+        except ConnectionRefusedError:
+            return
+        connection.sendall(request(f"POST /events/{name}", *headers, body=b"%d" % number))
+        received = b""
+        while not received.endswith(b"}\n"):
+            piece = connection.recv(1 << 16)
+            expect(piece, f"request {number} of {name} got no answer", received)
+            received += piece
+        if received.startswith(b"HTTP/1.1 201 "):
+            stored.append(str(number))
+        else:
+            expect_told_of_stop(received, name)
+        if b"Connection: close\r\n" in received:
+            connection.close()
+            connection = None
+
+
+@test
+def a_stop_under_load_answers_every_request(folder: str) -> None:
+    server = Server(folder, "--io-threads=3")
+    for run in range(5):
+        stored: dict[str, list[str]] = {f"{run}/{number}": [] for number in range(16)}
+        headers = itertools.cycle([[], ["Connection: close"]])
+        with ThreadPoolExecutor(len(stored)) as pool:
+            calls = [
+                pool.submit(produce_until_refused, server, name, next(headers), stored[name])
+                for name in stored
+            ]
+            try:
+                wait_until(lambda lists=stored: all(lists.values()), "each client has produced")
+            finally:
+                server.stop()
+        for call in calls:
+            call.result()
+        events = server.start().events("-n", f"/{run}/*")
+        for name, numbers in stored.items():
+            found = [each["data"] for each in events if each["namespace"] == f"/{name}"]
+            expect_equal(found, numbers, f"the events of {name}")
 
 
 if __name__ == "__main__":
