@@ -3,7 +3,7 @@ microhttpd = dependency('libmicrohttpd', version: '>=0.9.71', include_type: 'sys
 
 serve_library = static_library(
   'weir-serve',
-  files('gateway.c', 'listener.c', 'relay.c', 'request_head.c', 'response.c', 'serve.c'),
+  files('expiry.c', 'gateway.c', 'listener.c', 'relay.c', 'request_head.c', 'response.c', 'serve.c'),
   link_with: cli_library,
   dependencies: [microhttpd.partial_dependency(compile_args: true, includes: true), libweir_static, text],
 )

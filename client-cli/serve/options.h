@@ -26,7 +26,9 @@ struct gateway_options {
     struct name_list origins;
     uint64_t timeout_ms;
     uint64_t client_timeout_ms;
-    uint64_t ttl_ms;
+    uint64_t ttl_ms;    // of requests: from --ttl or --expire
+    uint64_t expire_ms; // the age at which replies go; 0 without --expire
+    const char *expire_text;
     uint32_t waiting_max;
     uint32_t buffer_mb_max;
 };

@@ -70,9 +70,17 @@ static void set_ttl(void *input, const char *text, struct option_parser *parser)
 {
     struct gateway_options *options = input;
     if (!parse_duration_ms(text, &options->ttl_ms) || !ttl_is_valid(options->ttl_ms)) {
-        option_refuse(parser, "--ttl: '%s' is not a duration " TTL_RANGE_TEXT " (90s, 1h, 7d)",
-                      text);
+        option_refuse(parser, "%s: '%s' is not a duration " TTL_RANGE_TEXT " (90s, 1h, 7d)",
+                      parser->label, text);
     }
+}
+
+static void set_expire(void *input, const char *text, struct option_parser *parser)
+{
+    struct gateway_options *options = input;
+    set_ttl(input, text, parser);
+    options->expire_ms = options->ttl_ms;
+    options->expire_text = text;
 }
 
 static void refuse_pattern(const char *option, const char *name, struct option_parser *parser)
@@ -90,6 +98,13 @@ static void complete_options(void *input, struct option_parser *parser)
     }
     if (!options->listen.port[0]) {
         option_refuse(parser, "missing port: --listen [HOST:]PORT");
+    }
+    if (options->expire_ms != 0 && option_value(parser, "ttl")) {
+        option_refuse(parser, "--expire cannot be combined with --ttl: it removes requests too");
+    }
+    if (options->expire_ms != 0 && options->expire_ms < options->timeout_ms) {
+        option_refuse(parser, "--expire is shorter than --timeout, so a request could go while its "
+                              "client waits: raise it, or lower --timeout");
     }
     refuse_pattern("-n", options->name, parser);
     refuse_pattern("--reply", options->reply_name, parser);
@@ -112,9 +127,14 @@ static const struct option_row rows[] = {
      AS_NAMESPACE(struct gateway_options, reply_name)},
     {"timeout", 0, "DURATION", NULL, "Wait this long for a reply (default: 5s)",
      AS_DURATION(struct gateway_options, timeout_ms, 1, INT32_MAX), .is_usual = true},
+    {"expire", 0, "DURATION", NULL,
+     "Remove requests and replies after this time. Sets a lasting policy for all events in the "
+     "namespace of the replies, unless one suffices",
+     .set = set_expire, .is_usual = true},
     {"ttl", 0, "DURATION", NULL,
-     "Remove requests after this time. While access is on, the token needs the right --trim",
-     .set = set_ttl, .is_usual = true},
+     "Remove only requests after this time. While access is on, this and --expire need the right "
+     "--trim",
+     .set = set_ttl},
     {"allow-host", 0, "NAME", NULL, "Accept this host name, or * for all; repeatable",
      .set = add_host},
     {"allow-origin", 0, "ORIGIN", NULL,
@@ -140,8 +160,8 @@ static const struct syntax serve_syntax = {
              "content type " RESPONSE_CGI_TYPE ", its data begins with header lines, such as "
              "`Status: 404', and an empty line.",
     .examples = {"weir exec --subscription web -n /web --reply -- tr a-z A-Z &",
-                 "weir serve -n /web --listen 8080",
-                 "weir serve -n /web --listen 8080 --header Cookie --ttl 1m"},
+                 "weir serve -n /web --listen 8080 --expire 1m",
+                 "weir serve -n /web --listen 8080 --header Cookie --expire 1m"},
 };
 
 static int run_serve(struct cli *cli, int argc, char **argv)

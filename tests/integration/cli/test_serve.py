@@ -383,6 +383,86 @@ def rights_and_the_port_are_checked_at_the_start(folder: str) -> None:
     expect_equal((waiting.getresponse().status, site.process.wait()), (504, 1))
 
 
+def post(node: Server, target: str) -> None:
+    with contextlib.closing(Connection("127.0.0.1", node.port, timeout=60)) as connection:
+        connection.request("POST", target, b"secret")
+        expect_equal(connection.getresponse().status, 201)
+
+
+@test
+def requests_and_the_replies_of_all_workers_expire(folder: str) -> None:
+    node = Server(folder)
+    node.produce("/web/reply", "earlier")
+    node.produce("/web/reply/other", "stays")
+    site = Site(node, "--expire", "3s", "--timeout", "3s").echo()
+    wait_until(lambda: site.status("POST", body="old") == 200, "a reply", 60)
+    site.stop()
+    expect("stay in" not in site.process.stderr.text(), "it warns", site.process.stderr.text())
+    post(node, "/events/web/reply")
+    wait_until(lambda: not node.events("-n", "/web", "-n", "/web/reply"), "all have expired", 90)
+    renamed = node.weir(*"exec --subscription renamed -n /web --stop-when-empty -- cat".split())
+    expect_equal(renamed.stdout, "", "the requests that ran again")
+    expect_equal(len(node.events("-n", "/web/reply/other")), 1, "the events of another namespace")
+
+
+@test
+def expire_only_shortens_a_policy_with_nothing_but_an_age(folder: str) -> None:
+    node = Server(folder)
+
+    def ages() -> dict[str, int]:
+        policies = node.weir("retention", "list", "-ojson").json_lines()
+        return {policy["pattern"]: policy.get("age_ms") for policy in policies}
+
+    for expire, age_ms in ("2h", 7200000), ("3h", 7200000), ("1h", 3600000):
+        Site(node, "--expire", expire, "--reply", "/r[1]?").stop()
+        expect_equal(ages(), {r"/r\[1]\?": age_ms})
+    node.weir("retention", "set", "/web/reply", "--events", "5", "--yes")
+    serve = ("serve", "-n/web", f"--listen={free_port()}")
+    expect("other limits" in node.weir(*serve, "--expire=1h", status=1).stderr, "no reason")
+    node.weir("retention", "set", "/web/*", "--age", "1h", "--yes")
+    before = ages()
+    Site(node, "--expire", "1h").stop()
+    expect_equal(ages(), before)
+    for wrong in ["--expire=1h", "--ttl=1h"], ["--expire=4s"], ["--expire=0"]:
+        expect("--expire" in node.weir(*serve, *wrong, status=2).stderr, "no reason", wrong)
+
+
+@test
+def expire_needs_a_policy_that_the_token_can_see(folder: str) -> None:
+    node = Server(folder)
+    rights = ("--produce=/web", "--trim=/web", "--read=/web/reply")
+    blind, seeing, admin = (
+        {"WEIR_TOKEN": node.weir("access", "add", *words).stdout.strip()}
+        for words in (("a", *rights), ("b", *rights, "--produce=/web/reply"), ("c", "--admin"))
+    )
+    node.weir("access", "on")
+    serve = ("serve", "-n/web", f"--listen={free_port()}", "--expire=1m")
+    for env in blind, seeing:
+        said = node.weir(*serve, env=env, status=1).stderr
+        expect("weir retention set '/web/reply' --age 1m" in said, "no remedy", said)
+    Site(node, env=blind).process.stderr.wait_line("replies stay .* unless a policy removes them")
+    node.weir("retention", "set", "/web/reply", "--age", "1m", "--yes", env=admin)
+    expect("--produce '/web/reply'" in node.weir(*serve, env=blind, status=1).stderr, "no right")
+    Site(node, "--expire", "1m", env=seeing).stop()
+
+
+@test
+def it_warns_of_events_that_stay(folder: str) -> None:
+    node = Server(folder)
+
+    def warned_of(*options: str) -> list[str]:
+        site = Site(node, *options).echo()
+        expect_equal(site.status(), 200)  # the node has listed the policies before this reply
+        site.stop()
+        return [line.split()[1] for line in site.process.stderr.lines() if " stay in " in line]
+
+    expect_equal(warned_of(), ["requests", "replies"])
+    expect_equal(warned_of("--ttl", "1h"), ["replies"])
+    node.weir("retention", "set", "/web/*", "--age", "1d", "--yes")
+    expect_equal(warned_of(), ["requests"])
+    expect_equal(warned_of("--ttl", "1h"), [])
+
+
 @test
 def it_starts_again_and_twice_after_a_request(folder: str) -> None:
     first = Site(Server(folder)).echo()

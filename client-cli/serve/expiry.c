@@ -1,0 +1,155 @@
+// Requests expire by a time to live. Replies cannot: each worker would have to set it, and would
+// need the right to trim. An age policy covers all workers, and replies that come after `serve` has
+// ended.
+
+#include "client-cli/serve/expiry.h"
+
+#include <assert.h>
+
+#include "client-cli/common/administrator.h"
+#include "client-cli/common/views.h"
+
+// A name with each character escaped: as a pattern, and that pattern between single quotes.
+struct reply_pattern {
+    char text[2 * NAMESPACE_BYTES_MAX + 1];
+    char quoted[4 * NAMESPACE_BYTES_MAX + 1];
+};
+
+static struct reply_pattern pattern_of(const char *name)
+{
+    assert(strlen(name) <= NAMESPACE_BYTES_MAX);
+    struct reply_pattern pattern = {0};
+    char *text = pattern.text;
+    char *quoted = pattern.quoted;
+    for (const char *at = name; *at != '\0'; at++) {
+        if (strchr("*?[\\", *at)) {
+            *text++ = *quoted++ = '\\';
+        }
+        if (*at == '\'') {
+            quoted = mempcpy(quoted, "'\\'", 3); // ends the quotes; *at opens them again
+        }
+        *text++ = *quoted++ = *at;
+    }
+    return pattern;
+}
+
+struct reply_policies {
+    uint64_t age_ms;       // the shortest; UINT64_MAX if no policy has an age
+    bool has_other_limits; // in the policy with the exact pattern, which a new one would replace
+};
+
+static struct reply_policies read_policies(const struct weir_result *listed, const char *pattern)
+{
+    struct reply_policies found = {.age_ms = UINT64_MAX};
+    const struct weir_policy *policy;
+    while (listed && listed->err == 0 && weir_result_policy(listed, &policy) == 0) {
+        if (policy->age_ms != 0 && policy->age_ms < found.age_ms) {
+            found.age_ms = policy->age_ms;
+        }
+        if (bytes_equal(bytes_from(policy->pattern), bytes_of_text(pattern))) {
+            found.has_other_limits =
+                policy->events || policy->bytes || policy->last || policy->done_by_count;
+        }
+    }
+    return found;
+}
+
+static int ask_for_list(struct weir *weir, const char *name, uint64_t *ticket_out)
+{
+    const struct weir_retention_action list = {
+        .size = sizeof list, .kind = WEIR_RETENTION_LIST, .pattern = name};
+    return weir_retention(weir, &list, NULL, ticket_out);
+}
+
+static int refuse_start(const struct gateway_options *options, const struct reply_pattern *pattern,
+                        const struct weir_result *result)
+{
+    cli_say("--expire needs a policy that removes the replies in %s: %s", options->reply_name,
+            result->text);
+    if (result->err == WEIR_ERR_DENIED) {
+        cli_say("let an administrator run `weir retention set '%s' --age %s' once; to see that "
+                "policy, the token of serve needs --produce '%s'",
+                pattern->quoted, options->expire_text, pattern->quoted);
+    }
+    return cli_status(result->err);
+}
+
+static int ensure_policy(const struct cli *cli, const struct gateway_options *options,
+                         struct weir *weir)
+{
+    const struct reply_pattern pattern = pattern_of(options->reply_name);
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = ask_for_list(weir, options->reply_name, &ticket);
+    int status = cli_answer(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    if (result->err != 0) {
+        return refuse_start(options, &pattern, result);
+    }
+    struct reply_policies found = read_policies(result, pattern.text);
+    if (found.age_ms <= options->expire_ms) {
+        return 0;
+    }
+    if (found.has_other_limits) {
+        cli_say("--expire does not replace the policy of %s, which has other limits: repeat them "
+                "in `weir retention set '%s' --age %s'",
+                options->reply_name, pattern.quoted, options->expire_text);
+        return STATUS_FAILURE;
+    }
+    const struct weir_retention_action set = {.size = sizeof set,
+                                              .kind = WEIR_RETENTION_SET,
+                                              .pattern = pattern.text,
+                                              .age_ms = options->expire_ms};
+    err = weir_retention(weir, &set, NULL, &ticket);
+    status = cli_answer(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    if (result->err != 0) {
+        return refuse_start(options, &pattern, result);
+    }
+    cli_remark(cli, "set a policy that removes all events in %s after %s; it stays when serve ends",
+               options->reply_name, options->expire_text);
+    return 0;
+}
+
+int expiry_ensure_policy(const struct cli *cli, const struct gateway_options *options)
+{
+    assert(options->expire_ms != 0);
+    struct weir *weir = NULL;
+    const char *access;
+    int status = administrator_open(cli, true, &access, &weir);
+    if (status == 0) {
+        status = ensure_policy(cli, options, weir);
+    }
+    weir_free(weir);
+    return status;
+}
+
+void expiry_ask(const struct cli *cli, const struct gateway_options *options, struct weir *weir)
+{
+    assert(options->expire_ms == 0);
+    uint64_t ticket;
+    if (ask_for_list(weir, options->reply_name, &ticket) != 0) {
+        expiry_warn(cli, options, NULL);
+    }
+}
+
+void expiry_warn(const struct cli *cli, const struct gateway_options *options,
+                 const struct weir_result *listed)
+{
+    if (options->ttl_ms == 0) {
+        cli_remark(cli,
+                   "requests stay in %s: a worker may run them after their clients have left, and "
+                   "a new subscription runs them all again; use --expire 1m",
+                   options->name);
+    }
+    if (read_policies(listed, "").age_ms == UINT64_MAX) {
+        cli_remark(cli, "replies stay in %s, with their cookies%s; use --expire %s",
+                   options->reply_name,
+                   listed && listed->err == 0 ? "" : ", unless a policy removes them",
+                   options->ttl_ms == 0 ? "1m" : "instead of --ttl");
+    }
+}
