@@ -287,16 +287,18 @@ int data_dir_open_to_read(const char *path, struct data_dir **dir_out, struct re
     return 0;
 }
 
+// A child of an embedding application may have copies of the descriptors. Closing them would then
+// leave the locks in place, so they are released first.
 void data_dir_close(struct data_dir *dir)
 {
     if (!dir) {
         return;
     }
+    data_dir_forget_log(dir);
     if (dir->lock_fd >= 0) {
+        struct flock lock = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
+        (void)fcntl(dir->lock_fd, F_OFD_SETLK, &lock);
         close(dir->lock_fd);
-    }
-    if (dir->log_fd >= 0) {
-        close(dir->log_fd);
     }
     if (dir->directory_fd >= 0) {
         close(dir->directory_fd);
@@ -330,6 +332,7 @@ int data_dir_fd(const struct data_dir *dir)
 void data_dir_forget_log(struct data_dir *dir)
 {
     if (dir->log_fd >= 0) {
+        (void)flock(dir->log_fd, LOCK_UN); // see data_dir_close
         close(dir->log_fd);
         dir->log_fd = -1;
     }

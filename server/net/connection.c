@@ -630,6 +630,7 @@ void connection_free(struct connection *connection)
     }
     drop_inbox(connection);
     tls_free(connection->tls);
+    (void)shutdown(connection->fd, SHUT_RDWR); // a forked child must not keep it open
     close(connection->fd);
     free(connection);
 }

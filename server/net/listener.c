@@ -320,6 +320,7 @@ void listeners_close(struct listeners *listeners)
             remove_socket_file(listener);
         }
         if (listener->fd >= 0) {
+            (void)shutdown(listener->fd, SHUT_RDWR); // a forked child must not keep the port
             close(listener->fd);
             listener->fd = -1;
         }
