@@ -23,6 +23,7 @@ client_core_sources = files(
   'weir_attach.c',
   'weir_followers.c',
   'weir_formers.c',
+  'weir_leaving.c',
   'weir_next.c',
   'weir_produce.c',
   'weir_requests.c',

@@ -473,6 +473,14 @@ static void take_verdict(struct produces *produces, struct outgoing *outgoing,
                               &outgoing->reason));
 }
 
+void produces_send_again(struct produces *produces, struct outgoing *outgoing)
+{
+    assert(outgoing->state == OUTGOING_SENT);
+    outgoing->state = OUTGOING_QUEUED;
+    produces->queued = NULL;
+    produces->sent_count--;
+}
+
 // True: the request is queued again.
 static bool take_refusal(struct produces *produces, struct outgoing *outgoing, uint32_t code,
                          struct bytes text)
@@ -492,9 +500,7 @@ static bool take_refusal(struct produces *produces, struct outgoing *outgoing, u
     }
     reason_set(&outgoing->reason, err, "%.*s", (int)text.length, (const char *)text.data);
     if (err == ERR_CLOSED || can_come(&produces->limits, outgoing, code)) {
-        outgoing->state = OUTGOING_QUEUED;
-        produces->queued = NULL;
-        produces->sent_count--;
+        produces_send_again(produces, outgoing);
         produces->unknown += err == ERR_UNKNOWN ? outgoing->batch.count : 0;
         return true;
     }

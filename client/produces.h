@@ -4,6 +4,7 @@
 #include "client/core/batch.h"
 #include "client/core/core.h"
 #include "client/parts.h"
+#include "client/roster.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
 
@@ -52,11 +53,12 @@ struct outgoing {
     struct event_id first;
     uint32_t nodes_durable;
     uint32_t remarks;
-    uint32_t full_count;     // consecutive attempts that were refused because a disk is full
-    enum weir_detail denial; // of the last refusal; it counts only if `err` is ERR_DENIED
-    bool is_behind_failure;  // and therefore not sent again
-    bool is_denied;          // on this connection, and queued for a newer token; see `reason`
-    struct reason reason;    // must come last, because only its first byte is zeroed
+    struct refusals refusals; // by nodes that accept no events yet
+    uint32_t full_count;      // consecutive attempts that were refused because a disk is full
+    enum weir_detail denial;  // of the last refusal; it counts only if `err` is ERR_DENIED
+    bool is_behind_failure;   // and therefore not sent again
+    bool is_denied;           // on this connection, and queued for a newer token; see `reason`
+    struct reason reason;     // must come last, because only its first byte is zeroed
 };
 
 static inline bool outgoing_is_transaction(const struct outgoing *outgoing)
@@ -147,6 +149,9 @@ struct instant produces_deadline(const struct produces *produces);
 // stream of bytes ends at `stream_end` with it.
 struct outgoing *produces_queued(struct produces *produces);
 void produces_sent(struct produces *produces, struct outgoing *outgoing, uint64_t stream_end);
+
+// The node has done nothing with the request, which is queued again for the next connection.
+void produces_send_again(struct produces *produces, struct outgoing *outgoing);
 
 // Its answer. True: the node has done nothing, and it is queued again; because the node stops, or,
 // if this repeats, because it cannot produce now.

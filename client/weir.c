@@ -14,7 +14,6 @@
 
 enum {
     CONNECT_TIMEOUT_MS = 5000,
-    LEAVE_MS = 5000,
     GOOD_MS = 1000, // a connection that has lasted so long was of use
     BATCH_EVENTS = 4096,
     BATCH_BYTES = 256 * 1024,
@@ -217,52 +216,6 @@ const char *weir_address(const struct weir *weir)
     return roster_address(&weir->roster);
 }
 
-void weir_drop(struct weir *weir, int err, const char *text)
-{
-    if (weir->want == WEIR_WANT_BYTES || weir->want == WEIR_WANT_CONNECT) {
-        weir->want = WEIR_WANT_CLOSE;
-        weir->lost_err = reason_set(&weir->lost_reason, err, "%s", text);
-    }
-}
-
-void weir_begin_leaving(struct weir *weir, const char *text)
-{
-    if (!weir->is_leaving) {
-        weir->is_leaving = true;
-        weir->leave_until = instant_add(weir->now, duration_ms(LEAVE_MS));
-        reason_set(&weir->lost_reason, ERR_CLOSED, "%s", text);
-    }
-}
-
-void weir_check_leaving(struct weir *weir)
-{
-    bool has_answers = weir->produces.sent_count == 0 && weir->requests.sent_once == 0;
-    if (weir->is_leaving && (has_answers || instant_reached(weir->leave_until, weir->now))) {
-        struct reason reason = weir->lost_reason;
-        weir_drop(weir, ERR_CLOSED, reason.text);
-    }
-}
-
-bool weir_try_next_node(struct weir *weir, struct refusals *refusals, bool waits, struct bytes text)
-{
-    if (weir->reconnect == WEIR_RECONNECT_NEVER && weir->is_good) {
-        return false; // the program relies on having all answers from one node
-    }
-    if (refusals->count++ == 0) {
-        refusals->until = instant_add(weir->now, duration_ms(waits ? weir->connect_timeout_ms : 0));
-    }
-    if (refusals->count >= weir->roster.count && instant_reached(refusals->until, weir->now)) {
-        return false;
-    }
-    struct reason why;
-    reason_set(&why, 0, "%.*s", (int)text.length, (const char *)text.data);
-    weir->is_refused = true;
-    weir->is_redirected = true;
-    weir->redirects_until = refusals->until;
-    weir_begin_leaving(weir, why.text);
-    return true;
-}
-
 void weir_leave(struct weir *weir, int64_t now_ns)
 {
     weir->now.ns = now_ns;
@@ -311,6 +264,7 @@ int weir_connected(struct weir *weir, int64_t now_ns)
     weir->is_good = false;
     weir->is_leaving = false;
     weir->is_redirected = false;
+    weir->readiness = READINESS_UNKNOWN;
     weir->stream_sent = 0;
     return 0;
 }

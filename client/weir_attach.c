@@ -347,7 +347,8 @@ static void on_refused(struct weir *weir, struct standing *standing, const struc
         weir_begin_leaving(weir, why.text);
         weir_check_leaving(weir);
     } else if (reply->error.code == WIRE_NOT_MEMBER &&
-               weir_try_next_node(weir, &standing->refusals, true, reply->error.text)) {
+               weir_try_next_node(weir, &standing->refusals,
+                                  weir_patience_ms(weir, WIRE_NOT_MEMBER), reply->error.text)) {
         weir_check_leaving(weir);
     } else if (attachment_retries(attachment, (enum wire_error)reply->error.code, weir->now)) {
         weir->retry_at = instant_earlier(weir->retry_at, attachment->retry_at);

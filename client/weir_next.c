@@ -83,7 +83,8 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
     bool waits = !request_type_of(asked->request.kind)->is_diagnostic && code != WIRE_NO_LEADER &&
                  !awaits_repair;
     return is_not_ready && !asked->is_here && !asked->never_moves &&
-           weir_try_next_node(weir, &asked->refusals, waits, reply->error.text);
+           weir_try_next_node(weir, &asked->refusals, waits ? weir_patience_ms(weir, code) : 0,
+                              reply->error.text);
 }
 
 // In a deep pipeline, a request leaves the processor's cache before its answer comes. Its buffer of
@@ -117,6 +118,25 @@ static const char *explain_old_node(const struct core *core, const struct outgoi
                                          "use another node. Nothing was stored";
 }
 
+// Without `retries`, a plain produce waits like other requests for a node that may have just
+// started. The node refuses the later produces of the connection too, and they share the fate of
+// the first, so that their order is kept.
+static bool redirect_produce(struct weir *weir, struct outgoing *outgoing,
+                             const struct reply *reply)
+{
+    const struct produces_limits *limits = &weir->produces.limits;
+    if (reply->kind != REPLY_ERROR || reply->error.code != WIRE_NOT_MEMBER ||
+        outgoing->conditional || limits->retries || !limits->reconnects) {
+        return false;
+    }
+    if (weir->readiness == READINESS_UNKNOWN &&
+        weir_try_next_node(weir, &outgoing->refusals, weir_patience_ms(weir, WIRE_NOT_MEMBER),
+                           reply->error.text)) {
+        weir->readiness = READINESS_AWAITED;
+    }
+    return weir->readiness == READINESS_AWAITED;
+}
+
 // An older node takes a transaction for an invalid or unknown request, and gives no useful advice.
 static bool answer_produce(struct weir *weir, struct outgoing *outgoing, const struct reply *reply)
 {
@@ -147,8 +167,11 @@ void weir_on_answer(struct weir *weir, const struct notice *notice)
     void *asked = (void *)(uintptr_t)notice->tag;
     bool is_queued = false;
     weir->is_run = false;
-    if (notice_is_of_produce(notice)) {
+    if (notice_is_of_produce(notice) && redirect_produce(weir, asked, reply)) {
+        produces_send_again(&weir->produces, asked);
+    } else if (notice_is_of_produce(notice)) {
         is_queued = answer_produce(weir, asked, reply);
+        weir->readiness = is_queued ? weir->readiness : READINESS_SETTLED;
     } else if (notice->request == REQUEST_ACK || notice->request == REQUEST_NACK) {
         weir_on_acked(weir, notice);
     } else if (redirect_request(weir, asked, reply)) {
@@ -318,7 +341,8 @@ static bool outlasts_busy(struct weir *weir, struct standing *standing, struct b
         (weir->reconnect == WEIR_RECONNECT_LATER && standing->request.end != END_NEVER);
     // A node confirms a read of the latest events before it knows whether they fit its memory.
     bool is_served = standing->request.is_latest ? standing->delivered > 0 : standing->has_begun;
-    return is_served || !is_bounded || weir_try_next_node(weir, &standing->refusals, true, text);
+    return is_served || !is_bounded ||
+           weir_try_next_node(weir, &standing->refusals, weir_patience_ms(weir, WIRE_BUSY), text);
 }
 
 // The subscription's own cursor stays before the removed events, so a program that saves it does

@@ -34,6 +34,13 @@ struct connection_news {
     struct reason reason;
 };
 
+// What the connected node's answers to produces have shown.
+enum node_readiness {
+    READINESS_UNKNOWN,
+    READINESS_AWAITED, // it accepts no events yet, and the client leaves it to send them again
+    READINESS_SETTLED, // a produce has its result, so later refusals are results too
+};
+
 struct weir {
     struct roster roster;
     char name[NAME_BYTES_MAX + 1];
@@ -59,6 +66,7 @@ struct weir {
     bool is_refused;                // the node had no room for a subscription
     bool is_redirected;             // the node cannot serve a request yet: see weir_try_next_node
     struct instant redirects_until; // the client connects again until then, in any mode
+    enum node_readiness readiness;
     bool is_leaving; // it is closed when what was sent is answered, or at leave_until
     struct instant leave_until;
     uint64_t stream_sent; // bytes taken from this connection's output
@@ -119,10 +127,12 @@ void weir_drop(struct weir *weir, int err, const char *text);
 void weir_begin_leaving(struct weir *weir, const char *text);
 void weir_check_leaving(struct weir *weir);
 
+// How long a request waits for a node that refuses it with this `enum wire_error`.
+int64_t weir_patience_ms(const struct weir *weir, uint32_t code);
+
 // The node cannot serve a request yet, for the reason `text`. Leaves it, unless the request has
-// been refused once per address and, if it `waits`, for the connect timeout. Whether the request is
-// to be sent again.
-bool weir_try_next_node(struct weir *weir, struct refusals *refusals, bool waits,
+// been refused once per address and for `wait_ms`. Whether the request is to be sent again.
+bool weir_try_next_node(struct weir *weir, struct refusals *refusals, int64_t wait_ms,
                         struct bytes text);
 
 // Takes what the core has of hello and answers to produces, past all else. Returns whether it

@@ -13,6 +13,9 @@
 //   or may not be stored. The program decides whether to look, to repeat them, or to give events an
 //   attribute by which consumers recognise duplicates.
 //
+// A node that has just started accepts no events yet. Unless the client never reconnects, the first
+// produces on a connection then go to the next node, or wait for 1.5 times `connect_timeout_ms`.
+//
 // A program that must never lose an event, and prefers to store some twice, sets `repeats` in its
 // options. Then these are sent again as well, in their order, and WEIR_NOTICE_DISCONNECTED says how
 // many there are. If a node cannot accept events now, or is busy, the client uses the next one, or

@@ -14,7 +14,7 @@ import tidy
 # Lines of the largest circle of each top folder, rounded up: by name alone, and also through
 # pointers. Lower them whenever you can.
 LINES_MAX = {
-    "client": (1700, 1700),
+    "client": (1200, 1200),
     "client-cli": (0, 1900),
     "proto": (0, 0),
     "replication": (1400, 1400),

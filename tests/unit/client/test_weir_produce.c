@@ -281,6 +281,79 @@ START_TEST(with_repeats_nothing_is_stored_behind_a_failure)
 }
 END_TEST
 
+// The node refuses two produces, and the client must leave it.
+static void refuse_two_for_now(struct scripted_cluster *cluster, int64_t between_ns)
+{
+    uint64_t first = cluster_take(cluster, REQUEST_PRODUCE).id;
+    uint64_t second = cluster_take(cluster, REQUEST_PRODUCE).id;
+    cluster_error(cluster, first, WIRE_NOT_MEMBER);
+    cluster_expect_nothing(cluster);
+    cluster->now += between_ns;
+    cluster_error(cluster, second, WIRE_NOT_MEMBER);
+    cluster_expect_nothing(cluster);
+    ck_assert_int_eq(weir_want(cluster->weir), WEIR_WANT_CLOSE);
+    weir_disconnected(cluster->weir, 0, NULL, cluster->now);
+    cluster_expect(cluster, WEIR_NOTICE_DISCONNECTED);
+}
+
+START_TEST(first_produces_wait_in_order_for_a_node_that_starts)
+{
+    struct weir_options options = {.size = sizeof options, .batch_events_max = 1};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    uint64_t tickets[] = {cluster_produce(&cluster, "/a"), cluster_produce(&cluster, "/b")};
+    refuse_two_for_now(&cluster, 0);
+    cluster_greet(&cluster, "b:2");
+    cluster.now += 5100LL * MS; // just over the default of start_wait_ms
+    refuse_two_for_now(&cluster, 0);
+    cluster_greet(&cluster, "a:1");
+    for (unsigned i = 0; i < 2; i++) {
+        cluster_produced(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, 20 + i, 1);
+        expect_result(&cluster, tickets[i], 0, 20 + i);
+    }
+    uint64_t late = cluster_produce(&cluster, "/c"); // this node is not starting any more
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_NOT_MEMBER);
+    expect_result(&cluster, late, WEIR_ERR_DENIED, 0);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(produces_that_have_waited_in_vain_fail_together)
+{
+    struct weir_options options = {
+        .size = sizeof options, .batch_events_max = 1, .connect_timeout_ms = 100};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    uint64_t tickets[3] = {cluster_produce(&cluster, "/a"), cluster_produce(&cluster, "/b")};
+    refuse_two_for_now(&cluster, 200LL * MS);
+    cluster_greet(&cluster, "b:2");
+    tickets[2] = cluster_produce(&cluster, "/c");
+    for (unsigned i = 0; i < 3; i++) {
+        cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_NOT_MEMBER);
+        expect_result(&cluster, tickets[i], WEIR_ERR_DENIED, 0);
+    }
+    ck_assert_int_eq(weir_want(cluster.weir), WEIR_WANT_BYTES);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_produce_does_not_wait_after_an_earlier_one_has_failed)
+{
+    struct weir_options options = {.size = sizeof options, .batch_events_max = 1};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    uint64_t tickets[] = {cluster_produce(&cluster, "/a"), cluster_produce(&cluster, "/b")};
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_DISK_FULL);
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_NOT_MEMBER);
+    expect_result(&cluster, tickets[0], WEIR_ERR_FULL, 0);
+    expect_result(&cluster, tickets[1], WEIR_ERR_DENIED, 0);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(with_retries_a_node_that_may_not_produce_now_is_left)
 {
     struct weir_options options = {.size = sizeof options, .retries = true};
@@ -376,6 +449,9 @@ int main(void)
     suite_add(suite, with_repeats_what_has_no_answer_is_sent_again_in_order);
     suite_add(suite, with_repeats_a_node_that_fails_for_now_is_left);
     suite_add(suite, with_repeats_nothing_is_stored_behind_a_failure);
+    suite_add(suite, first_produces_wait_in_order_for_a_node_that_starts);
+    suite_add(suite, produces_that_have_waited_in_vain_fail_together);
+    suite_add(suite, a_produce_does_not_wait_after_an_earlier_one_has_failed);
     suite_add(suite, with_retries_a_node_that_may_not_produce_now_is_left);
     suite_add(suite, a_node_that_stops_is_left_and_what_it_refused_is_sent_elsewhere);
     suite_add(suite, a_refusal_is_a_result_with_its_text);
