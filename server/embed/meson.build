@@ -2,13 +2,13 @@
 embed_includes = include_directories('.', '../../client')
 weir_server_shared = shared_library(
   'weir-server',
-  files('embedded_config.c', 'weir_server.c'),
+  files('embedded_config.c', 'exit_handlers.c', 'running_nodes.c', 'weir_server.c'),
   include_directories: embed_includes,
   link_with: run_library,
   dependencies: [net, frontend, node, config, logger, storage, model, base, threads],
   link_args: [
     '-Wl,--version-script,' + (meson.current_source_dir() / 'exports.map'),
-    '-Wl,-z,nodelete', # a thread may still be running (net/resolver.c)
+    '-Wl,-z,nodelete', # a thread may still be running (net/resolver.c); see also exit_handlers.c
   ],
   link_depends: 'exports.map',
   version: meson.project_version(),

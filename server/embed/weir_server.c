@@ -16,6 +16,7 @@
 
 #include "server/config/config.h"
 #include "server/embed/embedded_config.h"
+#include "server/embed/running_nodes.h"
 #include "server/log/logger.h"
 #include "server/process.h"
 #include "server/server.h"
@@ -36,14 +37,19 @@ struct weir_server {
     struct machine machine;
     struct logger *logger;
     struct server *node; // NULL once it is freed
+    // Copies, because exit() may stop the node before the application closes it.
+    char *socket;
+    char **addresses; // ends with NULL
+    struct running_node running;
     pthread_t thread;
     int stop_fd;
     int err; // of the opening or the closing, once the state is EMBEDDED_ENDED
     struct reason reason;
 
-    pthread_mutex_t lock; // for `state`
+    pthread_mutex_t lock; // for `state` and `has_started`
     pthread_cond_t changed;
     enum embedded_state state;
+    bool has_started;
 
     pthread_mutex_t log_lock; // held during on_log, which may stall, so the caller never takes it
     _Atomic(weir_server_log_fn *) on_log;
@@ -89,6 +95,11 @@ static void embedded_free(struct weir_server *server)
     if (server->stop_fd >= 0) {
         close(server->stop_fd);
     }
+    free(server->socket);
+    for (size_t i = 0; server->addresses != NULL && server->addresses[i] != NULL; i++) {
+        free(server->addresses[i]);
+    }
+    free(server->addresses);
     logger_close(server->logger);
     pthread_cond_destroy(&server->changed);
     pthread_mutex_destroy(&server->lock);
@@ -113,9 +124,27 @@ static enum embedded_state change_state(struct weir_server *server, enum embedde
     pthread_mutex_lock(&server->lock);
     enum embedded_state previous = server->state;
     server->state = state;
+    server->has_started |= state == EMBEDDED_RUNNING;
     pthread_cond_signal(&server->changed);
     pthread_mutex_unlock(&server->lock);
     return previous;
+}
+
+static int copy_addresses(struct weir_server *server)
+{
+    size_t count = 0;
+    const char *name; // a Unix socket comes last
+    while ((name = server_listener(server->node, count)) && strncmp(name, "unix:", 5) != 0) {
+        count++;
+    }
+    server->socket = strdup(server_own_socket(server->node));
+    server->addresses = calloc(count + 1, sizeof *server->addresses);
+    bool is_copied = server->socket != NULL && server->addresses != NULL;
+    for (size_t i = 0; i < count && is_copied; i++) {
+        server->addresses[i] = strdup(server_listener(server->node, i));
+        is_copied = server->addresses[i] != NULL;
+    }
+    return is_copied ? 0 : reason_set(&server->reason, ERR_MEMORY, "out of memory");
 }
 
 static int start_node(struct weir_server *server)
@@ -135,7 +164,10 @@ static int start_node(struct weir_server *server)
     if (err != 0) {
         return err;
     }
-    err = server_start(server->node, &server->reason);
+    err = copy_addresses(server);
+    if (err == 0) {
+        err = server_start(server->node, &server->reason);
+    }
     if (err != 0) {
         (void)server_close(server->node, NULL);
         server->node = NULL;
@@ -169,10 +201,19 @@ static void *run_node(void *context)
         change_state(server, EMBEDDED_RUNNING);
         server->err = serve_until_closed(server);
     }
+    running_nodes_remove(&server->running);
     if (change_state(server, EMBEDDED_ENDED) == EMBEDDED_ABANDONED) {
         embedded_free(server);
     }
     return NULL;
+}
+
+// The application may have destroyed the context of on_log already.
+static void stop_at_exit(struct running_node *running)
+{
+    struct weir_server *server = container_of(running, struct weir_server, running);
+    atomic_store(&server->on_log, NULL);
+    eventfd_write(server->stop_fd, 1);
 }
 
 static int start_thread(struct weir_server *server, struct reason *reason)
@@ -183,6 +224,12 @@ static int start_thread(struct weir_server *server, struct reason *reason)
                           "cannot open a descriptor (%s): raise the limit for open files",
                           strerror(errno));
     }
+    server->running.stop = stop_at_exit;
+    server->running.stop_delay_ms = server->config.stop_delay_ms;
+    int err = running_nodes_add(&server->running, reason);
+    if (err != 0) {
+        return err;
+    }
     sigset_t all;
     sigset_t before;
     sigfillset(&all);
@@ -190,6 +237,7 @@ static int start_thread(struct weir_server *server, struct reason *reason)
     int error = pthread_create(&server->thread, NULL, run_node, server);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     if (error != 0) {
+        running_nodes_remove(&server->running);
         return reason_set(reason, ERR_MEMORY,
                           "cannot start a thread (%s): raise the limit for threads",
                           strerror(error));
@@ -210,9 +258,9 @@ static int wait_for_start(struct weir_server *server, struct reason *reason)
     while (server->state == EMBEDDED_OPENING) {
         pthread_cond_wait(&server->changed, &server->lock);
     }
-    bool is_running = server->state == EMBEDDED_RUNNING;
+    bool has_started = server->has_started;
     pthread_mutex_unlock(&server->lock);
-    return is_running ? 0 : join_thread(server, reason);
+    return has_started ? 0 : join_thread(server, reason);
 }
 
 // A program that was built with a newer header works, unless it uses the newer options.
@@ -262,14 +310,17 @@ int weir_server_open(const struct weir_server_options *options, struct weir_serv
 const char *weir_server_socket(const struct weir_server *server)
 {
     assert(server != NULL);
-    return server_own_socket(server->node);
+    return server->socket;
 }
 
 const char *weir_server_address(const struct weir_server *server, size_t index)
 {
     assert(server != NULL);
-    const char *name = server_listener(server->node, index); // a Unix socket comes last
-    return name != NULL && strncmp(name, "unix:", 5) != 0 ? name : NULL;
+    size_t at = 0;
+    while (at < index && server->addresses[at] != NULL) {
+        at++;
+    }
+    return server->addresses[at];
 }
 
 static struct timespec deadline_after(int64_t timeout_ms)
@@ -303,7 +354,7 @@ static bool wait_for_end(struct weir_server *server, int64_t timeout_ms)
 
 int weir_server_close(struct weir_server *server, int64_t timeout_ms, struct weir_reason *reason)
 {
-    if (server == NULL) {
+    if (server == NULL || running_nodes_are_inherited()) {
         return 0;
     }
     struct reason why = {0};

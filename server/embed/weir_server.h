@@ -6,8 +6,16 @@
 //
 // The node's threads block all signals. The library reads no WEIR_* variables, and changes no
 // signal handler, umask, limit or user. If descriptor 0, 1 or 2 is closed, it opens /dev/null
-// there. Close all nodes before the process exits. A child of fork() must not use this library, and
-// shares the directories' locks until it calls exec or ends.
+// there.
+//
+// Exit handlers and destructors may use and close nodes. exit() stops the remaining nodes after
+// them, without calling on_log. Handlers from before a dlopen of this library find the nodes
+// stopped, and may still close them. To make this safe, loading the library disables the exit
+// handlers that RocksDB and OpenSSL register later.
+//
+// A child of fork() may call exit(), and weir_server_close does nothing there. The child can open a
+// node only if its parent had never opened any. If the parent is killed, a child that has not
+// called exec keeps the locks and ports of the open nodes.
 #pragma once
 
 #include <stddef.h>
@@ -49,12 +57,14 @@ struct weir_server_options {
     void *log_context;
 };
 
-// Starts a node, and returns when clients can connect. A member may still be waiting for its peers.
+// Starts a node, and returns when clients can connect. A member may still be waiting for its peers,
+// and libweir's first requests then wait too.
 // The node listens on TCP only if `listen`, `port` or `peers` is set. The options are copied, and
 // relative paths are resolved now. After an error nothing is left open, and `reason`, which may be
 // NULL, names the cause.
 // WEIR_ERR_INVALID: a wrong setting. WEIR_ERR_BUSY: the directory or an address is in use.
 // WEIR_ERR_DENIED: no permission, or root would write into another user's directory.
+// WEIR_ERR_UNSUPPORTED: this is a forked child. WEIR_ERR_CLOSED: exit() has stopped the nodes.
 // Other errors come from the system or the stored data, such as WEIR_ERR_IO and WEIR_ERR_CORRUPT.
 WEIR_API int weir_server_open(const struct weir_server_options *options,
                               struct weir_server **server_out,
@@ -73,7 +83,7 @@ WEIR_API const char *weir_server_address(const struct weir_server *server, size_
 // afterwards, the log is disconnected, and all acknowledged events are stored.
 // WEIR_ERR_IO: the node is freed, but the next start must recover its store.
 // WEIR_ERR_TIMEOUT: the time is up, or the disk stalls. The node's threads, memory and lock may
-// remain until the process ends. End it with _exit, because exit handlers may wait for the disk.
+// remain until the process ends. exit() waits up to 30 s more for the node, and _exit does not.
 // One last call of on_log may still be under way after this error, so keep log_context valid.
 WEIR_API int weir_server_close(struct weir_server *server, int64_t timeout_ms,
                                struct weir_reason *reason) WEIR_MUST_CHECK;

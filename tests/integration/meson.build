@@ -174,6 +174,7 @@ integration_tests = {
     'damage': 180,
     'directory': 180,
     'embed': 240,
+    'embed_exit': 480,
     'full_disk': 180,
     'index_damage': 180,
     'kill': 180,
@@ -271,8 +272,9 @@ integration_tests = {
   },
 }
 # All files run with the address sanitizer too, except those about packaging and the manual's site,
-# and those whose released programs and tests cannot work with a sanitized build.
-unsanitized = ['install', 'packages', 'release', 'released_library', 'released_options',
+# and those whose released programs and tests cannot work with a sanitized build. The leak checker
+# does not work in a forked child.
+unsanitized = ['embed_exit', 'install', 'packages', 'release', 'released_library', 'released_options',
                'released_tests', 'site']
 # These also run with the thread sanitizer.
 threaded = ['bad_input', 'blobs', 'boundary', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'last_id', 'latest', 'lifecycle', 'lifecycle_events', 'links', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'retention', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'tls', 'transactions', 'transactions_json', 'trimming']
@@ -281,6 +283,16 @@ smoke = ['access', 'backup', 'bank', 'cluster_cli', 'consistency', 'derived_toke
 
 bucket_tool = executable('bucket_tool', files('backups/bucket_tool.c'), dependencies: [cli])
 embed_tool = executable('embed_tool', files('node/embed_tool.c'), dependencies: [libweir_static, libweir_server])
+exit_tools = [
+  executable('exit_tool', files('node/exit_tool.c'), dependencies: [libweir_static, libweir_server, threads]),
+  executable(
+    'exit_tool_loading',
+    files('node/exit_tool.c'),
+    c_args: '-DLOADS_LIBRARY',
+    include_directories: embed_includes,
+    dependencies: [libweir_static, dependency('dl'), threads],
+  ),
+]
 
 foreach folder, folder_tests : integration_tests
   foreach name, seconds : folder_tests
@@ -294,7 +306,7 @@ foreach folder, folder_tests : integration_tests
       env: {'WEIR_BUILD': meson.project_build_root()},
       protocol: 'tap',
       suite: suites,
-      depends: [server, weir, examples, bucket_tool, embed_tool, split_backup, name == 'llhttp' ? [http_unit_programs, http_fuzzer] : []],
+      depends: [server, weir, examples, bucket_tool, embed_tool, exit_tools, split_backup, name == 'llhttp' ? [http_unit_programs, http_fuzzer] : []],
       timeout: seconds,
     )
   endforeach
