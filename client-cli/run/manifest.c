@@ -35,6 +35,7 @@ static const char *const KEYS[MANIFEST_FIELDS_COUNT] = {
     [MANIFEST_FROM] = "from",
     [MANIFEST_SINCE] = "since",
     [MANIFEST_GROUP_KEY] = "group-key",
+    [MANIFEST_FALLBACK] = "fallback",
 };
 
 int program_version_compare(const struct program_version *a, const struct program_version *b)
@@ -121,7 +122,8 @@ static bool parse_manifest(struct bytes text, struct manifest *manifest, uint64_
         }
         text = bytes_of(end + 1, rest.length - length - 1);
     }
-    return text.length == 0 &&
+    const char *fallback = manifest_get(manifest, MANIFEST_FALLBACK);
+    return text.length == 0 && (!fallback || strcmp(fallback, FALLBACK_UNRUNNABLE) == 0) &&
            parse_number(manifest->values[MANIFEST_VERSION], 1, WEIR_NUMBER_MAX, number_out);
 }
 

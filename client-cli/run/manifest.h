@@ -11,6 +11,8 @@
 #define MANIFEST_ATTRIBUTE "manifest"
 #define SIGNATURE_ATTRIBUTE "signature" // of the manifest, in base64
 
+#define FALLBACK_UNRUNNABLE "unrunnable"
+
 enum {
     PROGRAM_NAME_LENGTH_MAX = 64,
     PROGRAM_NAMESPACE_SIZE = 96, // with the prefix and "/state"
@@ -34,6 +36,7 @@ enum manifest_field {
     MANIFEST_FROM,
     MANIFEST_SINCE, // in UTC, so that it means the same on every machine and every day
     MANIFEST_GROUP_KEY,
+    MANIFEST_FALLBACK, // FALLBACK_UNRUNNABLE; the default is not written, so that 1.1.0 can read it
     MANIFEST_FIELDS_COUNT,
 };
 

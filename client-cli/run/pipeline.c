@@ -51,7 +51,11 @@ static void add_handler(struct pipeline *pipeline, const struct manifest *manife
                         enum trial trial, const struct connection_options *connection)
 {
     static const char *const TRIALS[] = {
-        [TRIAL_WATCH] = "watch", [TRIAL_EXIT] = "exit", [TRIAL_RETURN] = "return"};
+        [TRIAL_WATCH] = "watch",
+        [TRIAL_EXIT] = "exit",
+        [TRIAL_RETURN] = "return",
+        [TRIAL_RUNNABLE] = "runnable",
+    };
     struct stage *stage = &pipeline->stages[STAGE_MAIN];
     begin_weir_command(stage, "exec", manifest, connection);
     add_subscription(stage, pipeline->subscription, manifest_get(manifest, MANIFEST_ON), manifest);

@@ -33,12 +33,18 @@ static const struct option_group events_group = {"If the subscription of --on or
                                                  FOR(ACTION_ADD)};
 static const struct option_group serve_group = {"Running programs", FOR(ACTION_SERVE)};
 
+enum fallback { FALLBACK_AT_FAILURE, FALLBACK_IF_UNRUNNABLE };
+
+static const struct option_choice fallback_choices[] = {
+    {FALLBACK_UNRUNNABLE, FALLBACK_IF_UNRUNNABLE}, {"failure", FALLBACK_AT_FAILURE}, {0}};
+
 struct run_options {
     enum run_action action;
     const char *key_path;
     const char *program_path;
     const char *from_id; // as it was typed
     enum format format;
+    enum fallback fallback;
     struct manifest manifest;
     struct serve_options serve; // its names are those of every action
 };
@@ -216,6 +222,9 @@ static void check_action(void *input, struct option_parser *parser)
                       "ed25519 -out me.pem'");
     }
     set_field(options, MANIFEST_NAME, options->serve.names[0], "NAME", parser);
+    if (options->fallback == FALLBACK_IF_UNRUNNABLE) {
+        set_field(options, MANIFEST_FALLBACK, FALLBACK_UNRUNNABLE, "--fallback", parser);
+    }
     if (parser->action == ACTION_ADD) {
         check_add(options, parser);
     }
@@ -331,6 +340,10 @@ static const struct option_row rows[] = {
      .set = set_jobs, .is_usual = true},
     {"timeout", 0, "DURATION", &handler_group,
      "Terminate it if an event takes longer (default: none)", .set = set_timeout},
+    {"fallback", 0, "WHEN", &handler_group,
+     "Go back to the last good version only if this one is `unrunnable', or after any `failure' "
+     "before its first success (the default)",
+     AS_CHOICE(struct run_options, fallback, fallback_choices), .is_once = true},
     {"input", 0, "PATTERN", &lines_group,
      "Write matching events to its standard input. It gets the data of each, and a newline",
      .set = set_input, .complete = COMPLETE_NAMESPACE, .is_usual = true},
@@ -383,6 +396,7 @@ static const struct syntax run_syntax = {
                  "openssl pkey -in me.pem -pubout -out me.pub",
                  "weir run add upper ./upper.sh --on /upper --reply --sign-key me.pem",
                  "weir run add mail ./mail.sh --on '/orders/*' --since now --sign-key me.pem",
+                 "weir run add vet ./vet.sh --on /loans --fallback unrunnable --sign-key me.pem",
                  "weir run add calc ./calc.sh --input /in --output /out --sign-key me.pem",
                  "weir run serve --trust me.pub upper calc", "weir run list",
                  "weir run remove calc --sign-key me.pem"},

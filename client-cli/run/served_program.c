@@ -279,7 +279,11 @@ static enum trial choose_trial(const struct served_program *program)
     if (!has_fallback(program)) {
         return TRIAL_WATCH;
     }
-    return program->has_failed ? TRIAL_EXIT : TRIAL_RETURN;
+    if (program->has_failed) {
+        return TRIAL_EXIT;
+    }
+    return manifest_get(&program->newest.manifest, MANIFEST_FALLBACK) ? TRIAL_RUNNABLE
+                                                                      : TRIAL_RETURN;
 }
 
 static int start_keeper(struct served_program *program, struct reason *reason)

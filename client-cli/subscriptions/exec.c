@@ -172,13 +172,18 @@ static void on_replied(struct exec *exec, struct job **place, int err, const cha
     settle_job(exec, place, err != 0 ? reason : NULL);
 }
 
+static void pass_trial(struct exec *exec)
+{
+    exec->trial = TRIAL_NONE;
+    (void)kill(getppid(), TRIAL_SIGNAL_PASSED);
+}
+
 static void judge_trial(struct exec *exec, struct job *job, bool has_failed)
 {
     if (exec->trial != TRIAL_NONE && !has_failed) {
-        exec->trial = TRIAL_NONE;
-        (void)kill(getppid(), TRIAL_SIGNAL_PASSED);
-    } else if (exec->trial == TRIAL_EXIT || exec->trial == TRIAL_RETURN) {
-        job->is_abandoned |= exec->trial == TRIAL_RETURN;
+        pass_trial(exec);
+    } else if (exec->trial == TRIAL_EXIT || trial_returns_event(exec->trial)) {
+        job->is_abandoned |= trial_returns_event(exec->trial);
         finish(exec, TRIAL_STATUS_FAILED);
     }
 }
@@ -188,7 +193,7 @@ static void conclude_job(struct exec *exec, struct job **place, const char *fail
 {
     const struct reply_options *reply = &exec->options->reply;
     judge_trial(exec, *place, failure != NULL);
-    bool is_returned = exec->signal_number != 0 || exec->trial == TRIAL_RETURN;
+    bool is_returned = exec->signal_number != 0 || trial_returns_event(exec->trial);
     if (!reply->is_on || (failure && (!reply->has_errors || is_returned))) {
         settle_job(exec, place, failure);
         return;
@@ -199,6 +204,12 @@ static void conclude_job(struct exec *exec, struct job **place, const char *fail
     }
 }
 
+// Shells, env and the dynamic loader exit with 126 or 127 if they cannot run a program.
+static bool has_run(int wait_status)
+{
+    return wait_status != W_EXITCODE(126, 0) && wait_status != W_EXITCODE(127, 0);
+}
+
 static void on_ended(struct exec *exec, struct job **place)
 {
     char reason[JOB_REASON_LENGTH + 1];
@@ -206,6 +217,9 @@ static void on_ended(struct exec *exec, struct job **place)
     job_reason(*place, wait_status, exec->options->timeout_ms, reason);
     (*place)->is_hopeless = WIFEXITED(wait_status) && !(*place)->is_timed_out &&
                             exec->options->parks_at[WEXITSTATUS(wait_status)];
+    if (exec->trial == TRIAL_RUNNABLE && exec->signal_number == 0 && has_run(wait_status)) {
+        pass_trial(exec);
+    }
     conclude_job(exec, place, job_has_succeeded(*place, wait_status) ? NULL : reason);
 }
 
@@ -356,7 +370,7 @@ static void start(struct exec *exec, uint64_t index, struct job *job)
     struct weir_reason better;
     cli_say("%s", program_check(exec->options->command[0], &better) ? reason : better.text);
     group_member_unread(&exec->member, job->place, job->id);
-    finish(exec, exec->trial == TRIAL_RETURN ? TRIAL_STATUS_FAILED : STATUS_FAILURE);
+    finish(exec, trial_returns_event(exec->trial) ? TRIAL_STATUS_FAILED : STATUS_FAILURE);
     free_slot(exec, &exec->running[index]);
 }
 
@@ -740,7 +754,7 @@ static int run(struct cli *cli, int argc, char **argv)
     }
     if (!program_check(options.command[0], &reason)) {
         cli_say("%s", reason.text);
-        return options.trial == TRIAL_RETURN ? TRIAL_STATUS_FAILED : STATUS_FAILURE;
+        return trial_returns_event(options.trial) ? TRIAL_STATUS_FAILED : STATUS_FAILURE;
     }
     int refusal =
         ambiguous_id_check(cli, options.definition.start, options.definition.start_id_text);

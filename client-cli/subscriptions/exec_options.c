@@ -91,8 +91,11 @@ static void set_command(void *input, const char *text, struct option_parser *par
     parser->state->next = parser->state->argc;
 }
 
-static const struct option_choice trial_choices[] = {
-    {"watch", TRIAL_WATCH}, {"exit", TRIAL_EXIT}, {"return", TRIAL_RETURN}, {0}};
+static const struct option_choice trial_choices[] = {{"watch", TRIAL_WATCH},
+                                                     {"exit", TRIAL_EXIT},
+                                                     {"return", TRIAL_RETURN},
+                                                     {"runnable", TRIAL_RUNNABLE},
+                                                     {0}};
 
 static const struct option_row rows[] = {
     {"subscription", 0, "NAME", NULL,

@@ -1,15 +1,12 @@
 #!/usr/bin/env python3
 """`weir run`: only the highest trusted version runs, and no process outlives its supervisor."""
 
-import base64
 import contextlib
-import hashlib
 import json
 import os
 import pathlib
 import re
 import signal
-import subprocess
 
 from harness.weir_test import (
     Server,
@@ -22,8 +19,8 @@ from harness.weir_test import (
     test,
     wait_until,
 )
+from run_site import FUTURE, Site, openssl
 
-FUTURE = 1 << 50  # a version above those that `add` takes from the clock
 WAIT = "exec sleep 300\n"
 # It leaves a child, and an orphan in another session. All three processes ignore SIGTERM.
 STUBBORN = """trap '' TERM
@@ -31,76 +28,6 @@ sleep 300 & echo $! >> $HOME/pids
 (setsid sleep 300 & echo $! >> $HOME/pids)
 echo $$ >> $HOME/pids
 """
-
-
-def openssl(*arguments):
-    return subprocess.run(["openssl", *map(str, arguments)], check=True, capture_output=True).stdout
-
-
-class Site:
-    """A node, the keys `me` and `other`, and a home directory for `serve` and its programs."""
-
-    def __init__(self, folder):
-        self.home = pathlib.Path(folder).resolve()
-        self.state = self.home / ".local/state/weir/run"
-        self.server = Server(folder)
-        for name in ("me", "other"):
-            key = self.home / f"{name}.pem"
-            openssl("genpkey", "-algorithm", "ed25519", "-out", key)
-            openssl("pkey", "-in", key, "-pubout", "-out", key.with_suffix(".pub"))
-
-    def path(self, name):
-        return str(self.home / name)
-
-    def lines(self, name):
-        path = self.home / name
-        return path.read_text().splitlines() if path.exists() else []
-
-    def add(self, name, script, *options, key="me", status=0):
-        (self.home / "script").write_text("#!/bin/sh\n" + script)
-        arguments = (name, self.path("script"), "--sign-key", self.path(f"{key}.pem"), *options)
-        return self.server.weir("run", "add", *arguments, status=status)
-
-    def remove(self, name, key="me"):
-        return self.server.weir("run", "remove", name, "--sign-key", self.path(f"{key}.pem"))
-
-    def serve(self, *arguments, trust="me.pub"):
-        env = {"HOME": str(self.home), "XDG_STATE_HOME": ""}
-        options = ("--as-root", "--trust", self.path(trust))
-        return self.server.weir_start("run", "serve", *options, *arguments, env=env)
-
-    def versions(self, name):
-        return self.server.events("-n", f"/programs/{name}")
-
-    def store(self, name, event):
-        """Produces a copy of the event as a version of this program, and returns its id."""
-        line = {key: event[key] for key in ("data", "attributes") if key in event}
-        arguments = ("produce", "-n", f"/programs/{name}", "--json", "-")
-        return self.server.weir(*arguments, stdin=json.dumps(line) + "\n").lines[0]
-
-    def signed(self, script, name="job", version=FUTURE, key="me", cluster=None, more=""):
-        """Makes a version without weir, in the format that the manual describes."""
-        data = "#!/bin/sh\n" + script
-        cluster = cluster or self.server.status()["cluster"]["uuid"]
-        manifest = (
-            f"weir program 1\ncluster {cluster}\nname {name}\n"
-            f"version {version}\nsha256 {hashlib.sha256(data.encode()).hexdigest()}\n{more}"
-        )
-        (self.home / "manifest").write_text(manifest)
-        inputs = ("-inkey", self.path(f"{key}.pem"), "-in", self.path("manifest"))
-        signature = base64.b64encode(openssl("pkeyutl", "-sign", "-rawin", *inputs)).decode()
-        return {"data": data, "attributes": {"manifest": manifest, "signature": signature}}
-
-    def wait_ran(self, *words):
-        wait_until(lambda: len(self.lines("ran")) >= len(words), f"runs of {words}")
-        expect_equal(self.lines("ran"), list(words), "the versions that ran")
-
-    def wait_data(self, namespace, count):
-        arguments = ("consume", "-n", namespace, "--tail", "--limit", str(count), "--output", "raw")
-        return self.server.weir(*arguments).lines
-
-    def states(self, name, count):
-        return [json.loads(line) for line in self.wait_data(f"/programs/{name}/state", count)]
 
 
 def marking(word):
@@ -320,6 +247,32 @@ def a_broken_handler_leaves_its_events_to_the_last_good_version(folder: str) -> 
         expect_equal(ask("ok"), "new")
     stop(serve)
     expect_equal(serve.stderr.text().count(f"{mended} failed"), 1)
+
+
+@test
+def fallback_unrunnable_keeps_a_version_that_rejects_its_first_event(folder: str) -> None:
+    site = Site(folder)
+    options = ("--on", "/in", "--reply", "--reply-errors", "--fallback", "unrunnable")
+    request = ("request", "-n", "/in", "--timeout", "30s", "-d", "loan")
+    add_version(site, "echo approved $WEIR_ATTEMPT\n", *options)
+    serve = site.serve("job", "--warm-up", "1h")
+    expect_equal(site.server.weir(*request).stdout, "approved 1\n")
+    for script in "no-such-command\n", "/dev/null\n":
+        broken = add_version(site, script, *options)
+        serve.stderr.wait_line(f"started version {broken}")
+        expect_equal(site.server.weir(*request).stdout, "approved 1\n")
+        serve.stderr.wait_line(f"{broken} failed at its start")
+    for script, *more in ["exit 1\n"], ["kill -KILL $$\n"], [WAIT, "--timeout", "50ms"]:
+        strict = add_version(site, script, *options, *more)
+        serve.stderr.wait_line(f"started version {strict}")
+        site.server.weir(*request, status=1)
+        serve.stderr.wait_line(f"version {strict} is good")
+    site.store("job", site.signed("true\n", more="on /in\nfallback never\n"))
+    serve.stderr.wait_line("cannot read its manifest")
+    stop(serve)
+    expect("needs --on" in site.add("job", "", *options[-2:], status=2).stderr, "no reason")
+    site.add("plain", "", "--on", "/in", "--fallback", "failure")
+    expect("fallback" not in str(site.versions("plain")), "version 1.1.0 would refuse the default")
 
 
 @test
