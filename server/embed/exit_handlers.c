@@ -3,15 +3,17 @@
 // runs these before all handlers that the application registered earlier, so a node would be unsafe
 // in those. In a forked child, RocksDB's destructors also wait for threads that do not exist there.
 //
-// RocksDB has no option against this, and its static library cannot be linked into a shared one.
-// Exporting a __cxa_atexit would not work after dlopen. So this file changes the entry for that
-// function in the global offset tables of these two libraries. The singletons then live until the
-// process ends.
+// OpenSSL has an option against this. RocksDB has none, and its static library cannot be linked
+// into a shared one. Exporting a __cxa_atexit would not work after dlopen. A handler that ends a
+// child with _exit would skip the application's earlier handlers. So this file changes the entry
+// for __cxa_atexit in RocksDB's global offset table. Its singletons then live until the process
+// ends.
 #include "server/embed/exit_handlers.h"
 
 #include <assert.h>
 #include <errno.h>
 #include <link.h>
+#include <openssl/crypto.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
@@ -100,19 +102,19 @@ static int replace_entries(const struct shared_library *library, int table_tag, 
     return error;
 }
 
-static bool is_used_by_node(const struct shared_library *library)
+static bool is_rocksdb(const struct shared_library *library)
 {
     if (library->tags[DT_SONAME] == 0) {
         return false;
     }
     const char *name = (const char *)table_of(library, DT_STRTAB) + library->tags[DT_SONAME];
-    return strstr(name, "librocksdb.so") == name || strstr(name, "libcrypto.so") == name;
+    return strstr(name, "librocksdb.so") == name;
 }
 
 static int visit_library(struct dl_phdr_info *info, size_t size, void *context)
 {
     struct shared_library library = describe_library(info);
-    if (!is_used_by_node(&library)) {
+    if (!is_rocksdb(&library)) {
         return 0;
     }
     bool has_addends = library.tags[DT_RELA] != 0;
@@ -129,11 +131,14 @@ static int visit_library(struct dl_phdr_info *info, size_t size, void *context)
 int exit_handlers_discard(struct reason *reason)
 {
     assert(reason != NULL);
+    if (OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL) != 1) {
+        return reason_set(reason, ERR_CLOSED,
+                          "cannot initialise OpenSSL: load this library before OPENSSL_cleanup");
+    }
     int error = dl_iterate_phdr(visit_library, NULL);
     if (error != 0) {
         return reason_set(reason, ERR_DENIED,
-                          "cannot prepare RocksDB and OpenSSL for exit (%s): allow mprotect",
-                          strerror(error));
+                          "cannot prepare RocksDB for exit (%s): allow mprotect", strerror(error));
     }
     return 0;
 }

@@ -5,7 +5,7 @@ weir_server_shared = shared_library(
   files('embedded_config.c', 'exit_handlers.c', 'running_nodes.c', 'weir_server.c'),
   include_directories: embed_includes,
   link_with: run_library,
-  dependencies: [net, frontend, node, config, logger, storage, model, base, threads],
+  dependencies: [net, frontend, node, config, logger, storage, model, base, libcrypto, threads],
   link_args: [
     '-Wl,--version-script,' + (meson.current_source_dir() / 'exports.map'),
     '-Wl,-z,nodelete', # a thread may still be running (net/resolver.c); see also exit_handlers.c

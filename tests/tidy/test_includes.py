@@ -236,8 +236,9 @@ LIBRARIES = {
     "openssl/": (
         ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c")
         + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c", "proto/base/ed25519.c")
+        + ("server/embed/exit_handlers.c",)
         + ("client-cli/connect/amqp.c",),  # sets up the context that rabbitmq-c creates
-        8,
+        9,
     ),
     "microhttpd.h": (("client-cli/serve/gateway.c",), 1),
     "curl/": (("client-cli/common/http.c",), 1),
