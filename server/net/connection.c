@@ -527,15 +527,21 @@ static void drop_inbox(struct connection *connection)
     upload_charge(connection);
 }
 
+// A TLS handshake may finish after the grace, because a request can come with its last message.
+static bool is_late_for_greeting(const struct connection *connection)
+{
+    const struct loop *loop = connection->loop;
+    return loop->is_shutting_down && instant_reached(loop->grace_until, loop->now) &&
+           (connection->state == CONNECTION_GREETING ||
+            (connection->state == CONNECTION_SECURING && tls_is_established(connection->tls)));
+}
+
 // The grace is over, and the connection has not said what it speaks. If it has sent nothing and may
 // still send an HTTP request, it is opened as HTTP, so that it gets the refusal.
 static void end_greeting(struct connection *connection)
 {
     const struct net_config *config = &connection->loop->net->config;
-    bool may_send_http = connection->state == CONNECTION_SECURING
-                             ? tls_is_established(connection->tls)
-                             : connection_refusal(connection) == NULL;
-    if (may_send_http && connection->inbox.length == 0) {
+    if (connection_refusal(connection) == NULL && connection->inbox.length == 0) {
         for (size_t i = 0; i < config->frontends_count; i++) {
             connection->ops = config->frontends[i].ops;
             if (speaks_http(connection)) {
@@ -565,8 +571,7 @@ bool connection_flush(struct connection *connection)
 {
     struct loop *loop = connection->loop;
     size_t sent = 0;
-    if (loop->is_shutting_down && instant_reached(loop->grace_until, loop->now) &&
-        (connection->state == CONNECTION_GREETING || connection->state == CONNECTION_SECURING)) {
+    if (is_late_for_greeting(connection)) {
         end_greeting(connection);
         return false;
     }

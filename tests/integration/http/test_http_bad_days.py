@@ -285,6 +285,35 @@ def a_stop_refuses_requests_that_cross_the_close(folder: str) -> None:
 
 
 @test
+def a_stop_answers_a_request_that_ends_a_slow_handshake(folder: str) -> None:
+    authority = Authority(os.path.join(folder, "authority"))
+    certificate, key = authority.sign("node", "IP:127.0.0.1")[:2]
+    server = Server(folder, "--tls-certificate", certificate, "--tls-key", key, "--io-threads=1")
+    context = ssl.create_default_context(cafile=authority.file)
+    incoming, outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+    tls = context.wrap_bio(incoming, outgoing, server_hostname="127.0.0.1")
+    idle, slow = use_once(server.connect()), server.connect()
+    while True:
+        with contextlib.suppress(ssl.SSLWantReadError):
+            tls.do_handshake()
+            break
+        slow.sendall(outgoing.read())
+        incoming.write(slow.recv(1 << 16))
+    tls.write(request("POST /events/late", body=b"x"))  # it waits with the last handshake message
+    server.process.signal(signal.SIGTERM)
+    expect_told_of_stop(read_to_end(idle), "idle")
+    slow.sendall(outgoing.read())
+    incoming.write(read_to_end(slow))
+    received = b""
+    with contextlib.suppress(ssl.SSLWantReadError):
+        while piece := tls.read():
+            received += piece
+    expect_told_of_stop(received, "slow")
+    expect_equal(server.process.wait(5), 0, "exit status")
+    expect_equal(server.start().events("-n", "/late"), [], "the stored events")
+
+
+@test
 def a_stop_answers_connections_that_were_not_accepted_yet(folder: str) -> None:
     server = Server(folder, "--io-threads=3")
     server.process.signal(signal.SIGSTOP)
