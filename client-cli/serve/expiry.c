@@ -1,6 +1,9 @@
 // Requests expire by a time to live. Replies cannot: each worker would have to set it, and would
 // need the right to trim. An age policy covers all workers, and replies that come after `serve` has
 // ended.
+//
+// A policy takes all events of its namespace, so `serve` sets it only while there are none, and
+// never replaces a policy. `weir retention set` does that, after it has asked.
 
 #include "client-cli/serve/expiry.h"
 
@@ -34,8 +37,8 @@ static struct reply_pattern pattern_of(const char *name)
 }
 
 struct reply_policies {
-    uint64_t age_ms;       // the shortest; UINT64_MAX if no policy has an age
-    bool has_other_limits; // in the policy with the exact pattern, which a new one would replace
+    uint64_t age_ms; // the shortest; UINT64_MAX if no policy has an age
+    bool has_exact;  // a policy has the exact pattern, so a new one would replace it
 };
 
 static struct reply_policies read_policies(const struct weir_result *listed, const char *pattern)
@@ -46,10 +49,7 @@ static struct reply_policies read_policies(const struct weir_result *listed, con
         if (policy->age_ms != 0 && policy->age_ms < found.age_ms) {
             found.age_ms = policy->age_ms;
         }
-        if (bytes_equal(bytes_from(policy->pattern), bytes_of_text(pattern))) {
-            found.has_other_limits =
-                policy->events || policy->bytes || policy->last || policy->done_by_count;
-        }
+        found.has_exact |= bytes_equal(bytes_from(policy->pattern), bytes_of_text(pattern));
     }
     return found;
 }
@@ -74,14 +74,34 @@ static int refuse_start(const struct gateway_options *options, const struct repl
     return cli_status(result->err);
 }
 
+static int find_events(const struct cli *cli, struct weir *weir, const char *name,
+                       bool *has_events_out)
+{
+    const struct weir_request_options options = {
+        .size = sizeof options, .names = &name, .names_count = 1};
+    const struct weir_result *result;
+    const struct weir_event *event;
+    uint64_t ticket = 0;
+    int err = weir_last(weir, 1, &options, &ticket);
+    int status = cli_result(cli, weir, err, ticket, &result);
+    *has_events_out = status != 0 || weir_result_event(result, &event) != WEIR_NOTHING;
+    return status;
+}
+
 static int ensure_policy(const struct cli *cli, const struct gateway_options *options,
                          struct weir *weir)
 {
     const struct reply_pattern pattern = pattern_of(options->reply_name);
+    // Before the list: another `serve` that starts now sets its policy before it gets replies.
+    bool has_events;
+    int status = find_events(cli, weir, options->reply_name, &has_events);
+    if (status != 0) {
+        return status;
+    }
     const struct weir_result *result;
     uint64_t ticket = 0;
     int err = ask_for_list(weir, options->reply_name, &ticket);
-    int status = cli_answer(cli, weir, err, ticket, &result);
+    status = cli_answer(cli, weir, err, ticket, &result);
     if (status != 0) {
         return status;
     }
@@ -92,9 +112,15 @@ static int ensure_policy(const struct cli *cli, const struct gateway_options *op
     if (found.age_ms <= options->expire_ms) {
         return 0;
     }
-    if (found.has_other_limits) {
-        cli_say("--expire does not replace the policy of %s, which has other limits: repeat them "
-                "in `weir retention set '%s' --age %s'",
+    if (found.has_exact) {
+        cli_say("--expire does not replace the policy of %s: run `weir retention set '%s' --age "
+                "%s`, and repeat its other limits there",
+                options->reply_name, pattern.quoted, options->expire_text);
+        return STATUS_FAILURE;
+    }
+    if (has_events) {
+        cli_say("--expire would also remove the events that %s already has: if they may go, run "
+                "`weir retention set '%s' --age %s` once; otherwise choose another --reply",
                 options->reply_name, pattern.quoted, options->expire_text);
         return STATUS_FAILURE;
     }

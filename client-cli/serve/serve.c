@@ -128,8 +128,8 @@ static const struct option_row rows[] = {
     {"timeout", 0, "DURATION", NULL, "Wait this long for a reply (default: 5s)",
      AS_DURATION(struct gateway_options, timeout_ms, 1, INT32_MAX), .is_usual = true},
     {"expire", 0, "DURATION", NULL,
-     "Remove requests and replies after this time. Sets a lasting policy for all events in the "
-     "namespace of the replies, unless one suffices",
+     "Remove requests and replies after this time. Needs an age policy for the namespace of the "
+     "replies, and sets a lasting one if that is still empty",
      .set = set_expire, .is_usual = true},
     {"ttl", 0, "DURATION", NULL,
      "Remove only requests after this time. While access is on, this and --expire need the right "

@@ -392,7 +392,6 @@ def post(node: Server, target: str) -> None:
 @test
 def requests_and_the_replies_of_all_workers_expire(folder: str) -> None:
     node = Server(folder)
-    node.produce("/web/reply", "earlier")
     node.produce("/web/reply/other", "stays")
     site = Site(node, "--expire", "3s", "--timeout", "3s").echo()
     wait_until(lambda: site.status("POST", body="old") == 200, "a reply", 60)
@@ -406,18 +405,32 @@ def requests_and_the_replies_of_all_workers_expire(folder: str) -> None:
 
 
 @test
-def expire_only_shortens_a_policy_with_nothing_but_an_age(folder: str) -> None:
+def expire_leaves_a_namespace_alone_that_has_events(folder: str) -> None:
+    node = Server(folder)
+    node.produce("/orders", "paid")
+    serve = ("serve", "-n/web", f"--listen={free_port()}", "--reply=/orders", "--expire=1m")
+    said = node.weir(*serve, status=1).stderr
+    expect("weir retention set '/orders' --age 1m" in said, "no remedy", said)
+    expect_equal(node.weir("retention", "list", "-ojson").json_lines(), [], "the policies")
+    node.weir("retention", "set", "/orders", "--age", "1m", "--yes")
+    Site(node, *serve[-2:]).stop()
+
+
+@test
+def expire_changes_no_policy(folder: str) -> None:
     node = Server(folder)
 
     def ages() -> dict[str, int]:
         policies = node.weir("retention", "list", "-ojson").json_lines()
         return {policy["pattern"]: policy.get("age_ms") for policy in policies}
 
-    for expire, age_ms in ("2h", 7200000), ("3h", 7200000), ("1h", 3600000):
-        Site(node, "--expire", expire, "--reply", "/r[1]?").stop()
-        expect_equal(ages(), {r"/r\[1]\?": age_ms})
-    node.weir("retention", "set", "/web/reply", "--events", "5", "--yes")
     serve = ("serve", "-n/web", f"--listen={free_port()}")
+    for expire in "2h", "3h":
+        Site(node, "--expire", expire, "--reply", "/r[1]?").stop()
+    said = node.weir(*serve, "--expire=1h", "--reply=/r[1]?", status=1).stderr
+    expect("does not replace" in said, "no reason", said)
+    expect_equal(ages(), {r"/r\[1]\?": 7200000})
+    node.weir("retention", "set", "/web/reply", "--events", "5", "--yes")
     expect("other limits" in node.weir(*serve, "--expire=1h", status=1).stderr, "no reason")
     node.weir("retention", "set", "/web/*", "--age", "1h", "--yes")
     before = ages()
