@@ -420,7 +420,8 @@ void produces_note_denied(struct produces *produces, struct outgoing *outgoing, 
     }
 }
 
-// The old token is still valid, and only lacked the right for the denied batches.
+// The node has accepted a later batch, so the denied ones would be stored out of order. If they
+// waited for a newer token, the old token is still valid, and only lacked the right for them.
 static void fail_denied(struct produces *produces)
 {
     produces->has_denied = false;

@@ -57,7 +57,7 @@ struct outgoing {
     uint32_t full_count;      // consecutive attempts that were refused because a disk is full
     enum weir_detail denial;  // of the last refusal; it counts only if `err` is ERR_DENIED
     bool is_behind_failure;   // and therefore not sent again
-    bool is_denied;           // on this connection, and queued for a newer token; see `reason`
+    bool is_denied;           // on this connection, and queued for the next one; see `reason`
     struct reason reason;     // must come last, because only its first byte is zeroed
 };
 
@@ -185,6 +185,6 @@ bool produces_take(struct produces *produces, struct weir_produced *produced_out
 int produces_take_ticket(struct produces *produces, uint64_t ticket,
                          struct weir_produced *produced_out) MUST_CHECK;
 
-// The node has denied this batch, which is about to be queued for a newer token. If the node stores
-// a later batch, this one fails with `text` after all, so that it is not stored out of order.
+// The node has denied this batch, which is about to be queued for a newer token or a ready node. If
+// the node stores a later batch, this one fails with `text`, so that it is not stored out of order.
 void produces_note_denied(struct produces *produces, struct outgoing *outgoing, struct bytes text);

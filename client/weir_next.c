@@ -120,13 +120,14 @@ static const char *explain_old_node(const struct core *core, const struct outgoi
 
 // Without `retries`, a plain produce waits like other requests for a node that may have just
 // started. The node refuses the later produces of the connection too, and they share the fate of
-// the first, so that their order is kept.
+// the first, so that their order is kept. It does so only for a second: if it stores a later one,
+// the refused produces fail. A client that may give up connecting gets the refusal at once.
 static bool redirect_produce(struct weir *weir, struct outgoing *outgoing,
                              const struct reply *reply)
 {
     const struct produces_limits *limits = &weir->produces.limits;
     if (reply->kind != REPLY_ERROR || reply->error.code != WIRE_NOT_MEMBER ||
-        outgoing->conditional || limits->retries || !limits->reconnects) {
+        outgoing->conditional || limits->retries || weir->reconnect != WEIR_RECONNECT_ALWAYS) {
         return false;
     }
     if (weir->readiness == READINESS_UNKNOWN &&
@@ -168,6 +169,7 @@ void weir_on_answer(struct weir *weir, const struct notice *notice)
     bool is_queued = false;
     weir->is_run = false;
     if (notice_is_of_produce(notice) && redirect_produce(weir, asked, reply)) {
+        produces_note_denied(&weir->produces, asked, reply->error.text);
         produces_send_again(&weir->produces, asked);
     } else if (notice_is_of_produce(notice)) {
         is_queued = answer_produce(weir, asked, reply);

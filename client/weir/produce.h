@@ -13,7 +13,7 @@
 //   or may not be stored. The program decides whether to look, to repeat them, or to give events an
 //   attribute by which consumers recognise duplicates.
 //
-// A node that has just started accepts no events yet. Unless the client never reconnects, the first
+// A node that has just started accepts no events yet. With WEIR_RECONNECT_ALWAYS, the first
 // produces on a connection then go to the next node, or wait for 1.5 times `connect_timeout_ms`.
 //
 // A program that must never lose an event, and prefers to store some twice, sets `repeats` in its

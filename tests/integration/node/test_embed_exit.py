@@ -197,6 +197,15 @@ def the_first_produce_of_a_member_waits(folder: str) -> None:
 
 
 @test
+def a_produce_that_is_told_not_to_wait_does_not_try_again(folder: str) -> None:
+    node = Member(f"{folder}/1")
+    node.start_with(Member(f"{folder}/2"))
+    hosts = f"127.0.0.1:{node.port},127.0.0.1:{node.port}"
+    said = run_weir("--host", hosts, "produce", "-n/a", "-dx", "--connect-timeout=0s", status=1)
+    expect("not a member" in said.stderr and "trying again" not in said.stderr, said.stderr)
+
+
+@test
 def other_changes_wait_at_an_ordinary_member_that_has_just_started(folder: str) -> None:
     node, other = Member(f"{folder}/1"), Member(f"{folder}/2")
     node.start_with(other)

@@ -339,6 +339,24 @@ START_TEST(produces_that_have_waited_in_vain_fail_together)
 }
 END_TEST
 
+START_TEST(a_refused_produce_is_not_stored_after_a_later_one)
+{
+    struct weir_options options = {.size = sizeof options, .batch_events_max = 1};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    uint64_t tickets[] = {cluster_produce(&cluster, "/a"), cluster_produce(&cluster, "/b")};
+    uint64_t first = cluster_take(&cluster, REQUEST_PRODUCE).id;
+    uint64_t second = cluster_take(&cluster, REQUEST_PRODUCE).id;
+    cluster_error(&cluster, first, WIRE_NOT_MEMBER);
+    cluster_expect_nothing(&cluster);
+    cluster_produced(&cluster, second, 20, 1); // it was slow, and the node is ready now
+    expect_result(&cluster, tickets[0], WEIR_ERR_DENIED, 0);
+    expect_result(&cluster, tickets[1], 0, 20);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(a_produce_does_not_wait_after_an_earlier_one_has_failed)
 {
     struct weir_options options = {.size = sizeof options, .batch_events_max = 1};
@@ -451,6 +469,7 @@ int main(void)
     suite_add(suite, with_repeats_nothing_is_stored_behind_a_failure);
     suite_add(suite, first_produces_wait_in_order_for_a_node_that_starts);
     suite_add(suite, produces_that_have_waited_in_vain_fail_together);
+    suite_add(suite, a_refused_produce_is_not_stored_after_a_later_one);
     suite_add(suite, a_produce_does_not_wait_after_an_earlier_one_has_failed);
     suite_add(suite, with_retries_a_node_that_may_not_produce_now_is_left);
     suite_add(suite, a_node_that_stops_is_left_and_what_it_refused_is_sent_elsewhere);
