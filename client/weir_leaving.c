@@ -3,7 +3,7 @@
 
 #include "client/weir_state.h"
 
-enum { LEAVE_MS = 5000 };
+enum { LEAVE_MS = 5000, START_WAIT_MS = 7500 };
 
 void weir_drop(struct weir *weir, int err, const char *text)
 {
@@ -32,10 +32,15 @@ void weir_check_leaving(struct weir *weir)
 }
 
 // A starting member may refuse events for start_wait_ms and a moment more. By default that setting
-// equals the connect timeout, which alone would often be just too short.
+// equals the connect timeout, which alone would often be just too short. A long timeout needs no
+// extension.
 int64_t weir_patience_ms(const struct weir *weir, uint32_t code)
 {
-    return (int64_t)weir->connect_timeout_ms * (code == WIRE_NOT_MEMBER ? 3 : 2) / 2;
+    int64_t timeout_ms = weir->connect_timeout_ms;
+    if (code != WIRE_NOT_MEMBER || timeout_ms >= START_WAIT_MS) {
+        return timeout_ms;
+    }
+    return timeout_ms * 3 / 2 < START_WAIT_MS ? timeout_ms * 3 / 2 : START_WAIT_MS;
 }
 
 bool weir_try_next_node(struct weir *weir, struct refusals *refusals, int64_t wait_ms,

@@ -14,7 +14,8 @@
 //   attribute by which consumers recognise duplicates.
 //
 // A node that has just started accepts no events yet. With WEIR_RECONNECT_ALWAYS, the first
-// produces on a connection then go to the next node, or wait for 1.5 times `connect_timeout_ms`.
+// produces on a connection then go to the next node, or wait: 7.5 s with the default
+// `connect_timeout_ms`.
 //
 // A program that must never lose an event, and prefers to store some twice, sets `repeats` in its
 // options. Then these are sent again as well, in their order, and WEIR_NOTICE_DISCONNECTED says how

@@ -339,6 +339,24 @@ START_TEST(produces_that_have_waited_in_vain_fail_together)
 }
 END_TEST
 
+START_TEST(a_long_connect_timeout_is_not_extended)
+{
+    struct weir_options options = {
+        .size = sizeof options, .batch_events_max = 1, .connect_timeout_ms = 10000};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    uint64_t tickets[] = {cluster_produce(&cluster, "/a"), cluster_produce(&cluster, "/b")};
+    refuse_two_for_now(&cluster, 10000LL * MS);
+    cluster_greet(&cluster, "b:2");
+    for (unsigned i = 0; i < 2; i++) {
+        cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_NOT_MEMBER);
+        expect_result(&cluster, tickets[i], WEIR_ERR_DENIED, 0);
+    }
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(a_refused_produce_is_not_stored_after_a_later_one)
 {
     struct weir_options options = {.size = sizeof options, .batch_events_max = 1};
@@ -469,6 +487,7 @@ int main(void)
     suite_add(suite, with_repeats_nothing_is_stored_behind_a_failure);
     suite_add(suite, first_produces_wait_in_order_for_a_node_that_starts);
     suite_add(suite, produces_that_have_waited_in_vain_fail_together);
+    suite_add(suite, a_long_connect_timeout_is_not_extended);
     suite_add(suite, a_refused_produce_is_not_stored_after_a_later_one);
     suite_add(suite, a_produce_does_not_wait_after_an_earlier_one_has_failed);
     suite_add(suite, with_retries_a_node_that_may_not_produce_now_is_left);
