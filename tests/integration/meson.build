@@ -62,6 +62,7 @@ integration_tests = {
     'local_node': 180,
     'package_aggregates': 180,
     'package_blobs': 180,
+    'package_conditions': 300,
     'package_managing': 180,
     'package_processors': 300,
     'package_scenarios': 300,
@@ -314,27 +315,32 @@ endforeach
 
 # The part `languages`, with the folder of each file. Each name begins with the language whose
 # toolchain the file needs.
-# LANGUAGE_scenarios is test_package_scenarios.py, with the package of that language.
+# LANGUAGE_scenarios and LANGUAGE_conditions are test_package_*.py, with that language's package.
 language_tests = {
   'csharp_example': 'clients',
   'ruby_example': 'clients',
   'go_package': 'clients',
+  'go_conditions': 'clients',
   'go_scenarios': 'clients',
   'go_redis': 'redis',
   'java_kafka': 'connectors',
   'java_redis': 'redis',
   'java_package': 'clients',
+  'java_conditions': 'clients',
   'java_scenarios': 'clients',
   'rust_package': 'clients',
+  'rust_conditions': 'clients',
   'rust_scenarios': 'clients',
+  'elixir_conditions': 'clients',
   'elixir_scenarios': 'clients',
   'elixir_package': 'clients',
 }
 foreach name, folder : language_tests
+  subject = name.split('_')[1]
   test(
     name,
     python,
-    args: files(folder / 'test_@0@.py'.format(name.endswith('_scenarios') ? 'package_scenarios' : name)),
+    args: files(folder / 'test_@0@.py'.format(subject in ['conditions', 'scenarios'] ? 'package_' + subject : name)),
     env: {'WEIR_BUILD': meson.project_build_root(), 'WEIR_TEST_PACKAGE': name.split('_')[0]},
     protocol: 'tap',
     suite: 'languages',

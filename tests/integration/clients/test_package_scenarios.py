@@ -16,32 +16,19 @@ from harness.cluster import Cluster
 from harness.http_requests import ask, post
 from harness.metrics import scrape
 from harness.nginx import start_nginx
-from harness.package_client import CHOSEN, COMPILED, PACKAGES, Client, numbers, remove, scenario
-from harness.package_client import subscribe, texts
+from harness.package_client import COMPILED, MOMENT, PACKAGES, Client, numbers, remove, scenario
+from harness.package_client import shown, subscribe, texts, work
 from harness.small_disk import fill_with_file, small_disk
-from harness.weir_test import SLOWNESS, Server, expect, expect_equal, free_port, main, test
+from harness.weir_test import Server, expect, expect_equal, free_port, main, test
 from harness.weir_test import slow_test, wait_until
 
-# The unit of the timeouts that a test waits for. A virtual machine's first request is slow,
-# and the part `languages` runs beside compilers.
-MOMENT = 3 if CHOSEN in COMPILED else SLOWNESS
 LATER = datetime.datetime.now(datetime.UTC).replace(microsecond=0) + datetime.timedelta(days=1)
 AT = f"{LATER:%Y-%m-%dT%H:%M:%S}Z"
 EITHER = {"type": ["a", "c"]}
 
 
-def shown(node: Server, name: str) -> dict:
-    return json.loads(node.weir("subscriptions", "show", name, "--output", "json").stdout)
-
-
 def read(client: Client, pattern: str, field: str = "text") -> list:
     return [event[field] for event in client.send("consume", patterns=[pattern]).items()]
-
-
-def work(client: Client, subscription: str, **options: object) -> list[tuple[str, int]]:
-    """Returns the text and the attempt of each job."""
-    jobs = client.send("work", subscription=subscription, **options).items()
-    return [(job["text"], job["attempt"]) for job in jobs]
 
 
 def due_of(result: dict) -> datetime.datetime:
@@ -589,8 +576,6 @@ def changes_a_subscription_and_can_still_subscribe(folder, package):
     client = Client(package, node)
     definition = {"name": "mail", "patterns": ["/mail"], "attempts": 3}
     client.ask("subscribe", **definition)
-    if package in COMPILED:
-        expect_equal(shown(node, "mail")["retry_delay_ms"], 1000, "the default delay")
     client.ask("change", name="mail", attempts=0, ack_wait=90, concurrency=7)
     client.ask("change", name="mail", retry_delay=0.25, retry_delay_max=60)
     client.ask("subscribe", **definition)

@@ -5,7 +5,8 @@ reads one JSON command per line, {"do": NAME, ...}, and answers with any number 
 followed by {"ok": ...} or {"error": CLASS, "detail": ...}. A caller's error has the class Mistake.
 
 The tests take Python and JavaScript, or the package that WEIR_TEST_PACKAGE names. The adapters for
-Go, Java, Rust and Elixir have only the commands of test_package_scenarios.py and of the benchmark.
+Go, Java, Rust and Elixir have only the commands of test_package_scenarios.py,
+test_package_conditions.py and the benchmark.
 """
 
 import functools
@@ -15,7 +16,7 @@ import subprocess
 import sys
 
 from harness.toolchains import ADAPTERS, adapter
-from harness.weir_test import SLOWNESS, Process, expect, expect_equal, slow_test, test
+from harness.weir_test import SLOWNESS, Process, Server, expect, expect_equal, slow_test, test
 
 COMPILED = ("go", "java", "rust", "elixir")
 COMMANDS = {
@@ -28,11 +29,15 @@ COMMANDS = {
 VARIABLES = {
     "ca": ["ADAPTER_CA", "NODE_EXTRA_CA_CERTS"],
     "cluster": ["ADAPTER_CLUSTER"],
+    "max_connections": ["ADAPTER_MAX_CONNECTIONS"],
     "token": ["WEIR_TOKEN"],
     "token_file": ["ADAPTER_TOKEN_FILE"],
 }
 CHOSEN = os.environ.get("WEIR_TEST_PACKAGE")
 PACKAGES = [CHOSEN] if CHOSEN else ["python", "asyncio", "javascript"]
+# The unit of the timeouts that a test waits for. A virtual machine's first request is slow,
+# and the part `languages` runs beside compilers.
+MOMENT = 3 if CHOSEN in COMPILED else SLOWNESS
 
 
 class Client:
@@ -41,7 +46,7 @@ class Client:
     wait_seconds = 45  # for each line
 
     def __init__(self, package, *nodes, timeout=30 * SLOWNESS, base="http://127.0.0.1", **options):
-        """The options are cluster, ca, and token or token_file, which a token function reads."""
+        """VARIABLES has the options. A token function reads token_file: see tests/README.md."""
         self.package = package
         env = {"ADAPTER_TIMEOUT": str(timeout)}
         for name, value in options.items():
@@ -95,6 +100,16 @@ def scenario(function):
 
 def subscribe(node, name, *options):
     node.weir("subscriptions", "create", name, "-n", f"/{name}", *options)
+
+
+def shown(node: Server, name: str) -> dict:
+    return json.loads(node.weir("subscriptions", "show", name, "--output", "json").stdout)
+
+
+def work(client: Client, subscription: str, **options: object) -> list[tuple[str, int]]:
+    """Returns the text and the attempt of each job."""
+    jobs = client.send("work", subscription=subscription, **options).items()
+    return [(job["text"], job["attempt"]) for job in jobs]
 
 
 def texts(node, namespace):

@@ -1,0 +1,371 @@
+#!/usr/bin/env python3
+"""Every package in clients/ among timeouts, proxies, many callers, deployments and slow links."""
+
+import json
+import os
+import pathlib
+import time
+
+from harness.certificates import Authority
+from harness.cluster import Cluster
+from harness.http_front import HttpFront, Seen
+from harness.package_client import MOMENT, PACKAGES, Client, scenario, shown, subscribe, texts, work
+from harness.slow_proxy import SlowProxy
+from harness.weir_test import Server, deadline_in, expect, expect_equal, main, slow_test, wait_until
+
+SHARING = ("go", "java", "rust", "javascript")
+TLS = "https://127.0.0.1"
+Callers = list[list[dict]]
+
+
+def callers_of(count: int, events: int) -> Callers:
+    return [
+        [{"namespace": f"/many/{caller}", "data": f"{caller}.{n}"} for n in range(events)]
+        for caller in range(count)
+    ]
+
+
+def start(client: Client, callers: Callers) -> None:
+    client.send("produce_many", callers=callers).take("item")
+
+
+def outcomes(client: Client, callers: Callers) -> list[tuple[dict, dict]]:
+    """Returns each event of `produce_many` with its result."""
+    results = zip(callers, client.take("ok"), strict=True)
+    return [pair for events, each in results for pair in zip(events, each, strict=True)]
+
+
+def expect_stored(node: Server, pairs: list[tuple[dict, dict]]) -> None:
+    """Each success is stored under its id, in its caller's order. No refusal is, nothing twice."""
+    stored = {event["id"]: event["data"] for event in node.events("-n", "/many/*")}
+    expect_equal(len(set(stored.values())), len(stored), "the number of different events")
+    last: dict[str, str] = {}
+    for event, result in pairs:
+        if "id" in result:
+            expect_equal(stored.get(result["id"]), event["data"], f"the event of {result}")
+            expect(result["id"] > last.get(event["namespace"], ""), "a wrong order", event)
+            last[event["namespace"]] = result["id"]
+        elif result.get("error", "UnknownOutcome") != "UnknownOutcome":
+            expect(event["data"] not in stored.values(), "a refused event is stored", event, result)
+
+
+def failures(pairs: list[tuple[dict, dict]]) -> list[dict]:
+    return [result for _, result in pairs if "id" not in result]
+
+
+@scenario
+def leaves_a_frozen_node_although_each_call_is_cancelled(folder: str, package: str) -> None:
+    with Cluster(folder, 2) as cluster:
+        client = Client(package, cluster[1], cluster[2], timeout=4 * MOMENT)
+        client.ask("produce", namespace="/a", data="first")
+        cluster.wait_equal()
+        cluster[1].freeze()
+        count, deadline = 0, deadline_in(30 * MOMENT)
+        event = {"namespace": "/a", "cancel_after": MOMENT / 2}
+        while client.ask("produce", **event, data=str(count)).get("cancelled"):
+            count += 1
+            expect(time.monotonic() < deadline, f"all {count} calls were cancelled")
+        expect(count > 0, "the frozen node has answered")
+        cluster[1].thaw()
+        cluster.wait_equal()
+        stored = texts(cluster[2], "/a")
+        expect(str(count) in stored and len(set(stored)) == len(stored), "wrong events", stored)
+
+
+@scenario
+def delays_a_failed_job_if_its_subscription_does_not(folder: str, package: str) -> None:
+    node = Server(folder)
+    client = Client(package, node)
+    subscribe(node, "old")
+    client.ask("subscribe", name="old", patterns=["/old"], retry_delay=3600)
+    node.produce("/old", "1")
+    expect_equal(work(client, "old", fail=1, stop_after=1), [("1", 1)])
+    expect_equal(work(client, "old", idle=1.5), [], "jobs during the delay")
+
+    subscribe(node, "slow", "--retry-delay", "10s")
+    client.ask("subscribe", name="slow", patterns=["/slow"])
+
+    client.ask("subscribe", name="plain", patterns=["/plain"])
+    for name in "old", "plain":
+        expect(not shown(node, name).get("retry_delay_ms"), f"{name} has got a delay")
+    node.produce("/plain", "2")
+    began = time.monotonic()
+    expect_equal(work(client, "plain", fail=1, stop_after=2), [("2", 1), ("2", 2)])
+    expect(time.monotonic() - began >= 0.99, "the second attempt came at once")
+
+
+@scenario
+def waits_while_a_proxy_answers_429(folder: str, package: str) -> None:
+    node = Server(folder)
+    subscribe(node, "a")
+    with HttpFront(node) as first, HttpFront(node) as second, HttpFront(node) as third:
+        first.refusals = second.refusals = third.refusals = 3
+        tail, worker, producer = (Client(package, front) for front in (first, second, third))
+        tail.send("consume", patterns=["/a"], follow=True)
+        worker.send("work", subscription="a")
+        producer.ask("produce", namespace="/a", data="1")
+        for client in tail, worker:
+            expect_equal(client.take("item")["text"], "1")
+            client.process.stderr.wait_line("429")
+
+        third.refusals, third.retry_after, began = 1, 1, time.monotonic()
+        producer.ask("produce", namespace="/a", data="2")
+        expect(time.monotonic() - began >= 0.99, "Retry-After was ignored")
+        third.refusals = 10**6
+        impatient = Client(package, third, timeout=MOMENT)
+        detail = impatient.fails("Unavailable", "produce", namespace="/a", data="no")["detail"]
+        expect("429" in detail, "the error does not name the status", detail)
+    expect_equal(texts(node, "/a"), ["1", "2"])
+
+
+@scenario
+def outlasts_a_token_function_that_fails_or_hangs(folder: str, package: str) -> None:
+    node = Server(folder)
+    token = node.weir("access", "add", "boss", "--admin").lines[0]
+    for name in "fail", "hang":
+        subscribe(node, name)
+        node.produce(f"/{name}", name)
+    node.weir("access", "on")
+    clients = {}
+    for name in "fail", "hang":
+        file = pathlib.Path(folder, name)
+        file.write_text(name)
+        tail, worker = (Client(package, node, token_file=file, timeout=MOMENT) for _ in range(2))
+        tail.send("consume", patterns=[f"/{name}"], follow=True)
+        clients[file] = tail, worker.send("work", subscription=name)
+    bounded = Client(package, node, token_file=pathlib.Path(folder, "fail"))
+    bounded.send("produce", namespace="/a", data="no").take("error")
+    for file, pair in clients.items():
+        for client in pair:
+            client.process.stderr.wait_line("token function(?! hangs$)", 45)
+        file.with_name("new").write_text(token)
+        file.with_name("new").replace(file)
+        for client in pair:
+            expect_equal(client.take("item")["text"], file.name)
+            expect(token not in client.process.stderr.text(), "the token was printed")
+
+
+def check_pool(folder: str, package: str, count: int) -> None:
+    authority = Authority(os.path.join(folder, f"authority-{package}"))
+    os.mkdir(home := os.path.join(folder, package))
+    node = Server(home)
+    callers = [[event | {"key": event["data"]}] for (event,) in callers_of(count, 1)]
+    with HttpFront(node, authority.sign("front", "IP:127.0.0.1")) as front:
+        client = Client(package, front, base=TLS, ca=authority.file, max_connections=4)
+        front.hold()
+        start(client, callers)
+        front.release_after(4)
+        pairs = outcomes(client, callers)
+    expect_equal(failures(pairs), [], "failures")
+    expect_equal(front.most_in_flight, 4, "the most produces at once")
+    expect(front.connections <= 16, "too many connections", front.connections)
+    expect_stored(node, pairs)
+
+
+@scenario
+def bounds_its_connections(folder: str, package: str) -> None:
+    check_pool(folder, package, 200)
+
+
+@slow_test
+def a_thousand_callers_share_four_connections(folder: str) -> None:
+    for package in PACKAGES:
+        check_pool(folder, package, 1000)
+
+
+@scenario
+def works_and_replies_with_a_pool_of_one(folder: str, package: str) -> None:
+    node = Server(folder)
+    subscribe(node, "a")
+    client = Client(package, node, max_connections=1)
+    client.ask("produce_batch", namespace="/a", data=["x", "y"])
+    for options in {}, {"follow": True}:  # each is left before its end
+        client.send("consume", patterns=["/a"], limit=1, **options).items()
+    expect_equal(work(client, "a", reply=True, batch=2, stop_after=2), [("x", 1), ("y", 1)])
+    expect_equal(client.ask("increment", namespace="/n")["number"], 1, "number")
+    expect_equal(texts(node, "/a/reply"), ["X", "Y"])
+
+
+@scenario
+def changes_nodes_without_an_error_when_one_stops(folder: str, package: str) -> None:
+    with Cluster(folder, 2) as cluster:
+        client, callers = Client(package, cluster[1], cluster[2]), callers_of(20, 40)
+        watcher = cluster[2].weir_start("consume", "-n", "/many/*", "--follow")
+        start(client, callers)
+        watcher.stdout.wait_count(20, 45)
+        cluster[1].stop(20)
+        pairs = outcomes(client, callers)
+        expect_equal(failures(pairs), [], "failures")
+        cluster[1].start()
+        cluster.wait_equal()
+        expect_stored(cluster[2], pairs)
+
+
+@scenario
+def knows_each_outcome_when_its_only_node_stops(folder: str, package: str) -> None:
+    node = Server(folder)
+    client, callers = Client(package, node, timeout=2 * MOMENT), callers_of(20, 40)
+    watcher = node.weir_start("consume", "-n", "/many/*", "--follow")
+    start(client, callers)
+    watcher.stdout.wait_count(20, 45)
+    node.stop(20)
+    Client(package, node, timeout=2 * MOMENT).fails("Unavailable", "consume", patterns=["/a"])
+    node.start()
+    pairs = outcomes(client, callers)
+    expect_equal([each for each in failures(pairs) if each["error"] != "Unavailable"], [])
+    expect_stored(node, pairs)
+
+
+@scenario
+def updates_a_subscription_as_it_subscribes(folder: str, package: str) -> None:
+    node = Server(folder)
+    client = Client(package, node)
+    mail = {"name": "mail", "patterns": ["/mail"]}
+
+    def expect_settings(*expected: int) -> None:
+        state = shown(node, "mail")
+        keys = ("attempts", "ack_wait_ms", "concurrency", "retry_delay_ms", "retry_delay_max_ms")
+        expect_equal(tuple(state.get(key) for key in keys[: len(expected)]), expected, "settings")
+
+    client.ask("subscribe", **mail, attempts=3, ack_wait=90, concurrency=7, update=True)
+    detail = client.fails("Conflict", "subscribe", **mail, attempts=4)["detail"]
+    expect("update" in detail.lower(), "the error does not name the option", detail)
+    for attempts in 4, 5, 3:
+        client.ask("subscribe", **mail, attempts=attempts, update=True)
+        expect_settings(attempts, 90_000, 7)
+    client.ask("pause", name="mail", paused=True)
+    changes = {"ack_wait": 20, "concurrency": 2, "retry_delay": 5, "retry_delay_max": 60}
+    client.ask("subscribe", **mail, **changes, update=True)
+    client.fails("Conflict", "subscribe", name="mail", patterns=["/other"], attempts=9, update=True)
+    expect_settings(3, 20_000, 2, 5000, 60_000)
+    client.ask("subscribe", **mail, retry_delay=0, update=True)
+    state = shown(node, "mail")
+    expect(state["paused"] and not state.get("retry_delay_ms"), "a wrong state", state)
+
+
+@slow_test
+def a_slow_handshake_succeeds(folder: str) -> None:
+    authority = Authority(os.path.join(folder, "authority"))
+    certificate, key = authority.sign("node", "IP:127.0.0.1")
+    node = Server(folder, "--tls-certificate", certificate, "--tls-key", key)
+    with SlowProxy(node.port, 4) as first, SlowProxy(node.port, 6) as second:
+        groups = [first], [second], [first, first]
+        clients = [Client(p, *g, base=TLS, ca=authority.file) for p in PACKAGES for g in groups]
+        for client in clients:
+            client.send("produce", namespace="/a", data="x")
+        for client in clients:
+            client.take("ok")
+    expect_equal(len(texts(node, "/a")), len(clients), "the number of events")
+
+
+@slow_test
+def an_upload_and_a_read_may_trickle_for_longer_than_the_silence_limit(folder: str) -> None:
+    node = Server(folder)
+    data = "x" * 400_000
+    with HttpFront(node) as front:
+        front.bytes_per_second = 80_000
+        clients = [Client(package, front, timeout=8) for package in PACKAGES]
+        for client in clients:
+            client.send("produce", namespace=f"/{client.package}", data=data, key="k")
+        for client in clients:
+            expect(not client.take("ok")["repeated"], f"{client.package} gave its upload up")
+            client.send("consume", patterns=[f"/{client.package}"])
+        for client in clients:
+            expect([each["text"] for each in client.items()] == [data], "a wrong event")
+
+
+@scenario
+def gives_each_of_many_callers_its_own_event(folder: str, package: str) -> None:
+    node = Server(folder)
+    kinds = [b"", b'{ "a": 1.0 }', b"\xff\xc0\x80", "é\n\0\ufeff😀".encode(), b"\xef\xbb\xbfa"]
+    callers = [
+        [
+            {"namespace": f"/many/é {caller}", "hex": kind.hex(), "attributes": {"n": f"{n} é"}}
+            for n, kind in enumerate(kinds)
+        ]
+        for caller in range(50)
+    ]
+    with HttpFront(node) as front:
+        front.latency = 0.02
+        client = Client(package, front)
+        start(client, callers)
+        pairs = outcomes(client, callers)
+        expect_equal(failures(pairs), [], "failures")
+        expect(package not in SHARING or len(front.produces()) < len(pairs), "nothing was shared")
+        client.ask("produce", namespace="/later", data="x")
+        newest = max(result["id"] for _, result in pairs)
+        expect_equal(front.produces()[-1].headers.get("weir-last-id"), newest, "the last id")
+    stored = Client(package, node).send("consume", patterns=["/many/*"]).items()
+    found = {each["id"]: (each["namespace"], each["hex"]) for each in stored}
+    sent = {result["id"]: (event["namespace"], event["hex"]) for event, result in pairs}
+    expect(found == sent and len(found) == len(pairs), "other events were stored")
+    attributes = {each["id"]: each["attributes"] for each in node.events("-n", "/many/*")}
+    expect_equal(attributes, {result["id"]: event["attributes"] for event, result in pairs})
+    by_caller = sorted(pairs, key=lambda pair: (pair[0]["namespace"], pair[1]["id"]))
+    expect_equal([event["hex"] for event, _ in by_caller], [kind.hex() for kind in kinds] * 50)
+
+
+@scenario
+def fails_only_the_caller_whose_event_is_refused(folder: str, package: str) -> None:
+    node = Server(folder)
+    token = node.weir("access", "add", "shop", "--produce", "/many/*").lines[0]
+    admin = {"WEIR_TOKEN": node.weir("access", "add", "boss", "--admin").lines[0]}
+    node.weir("access", "on")
+    callers = callers_of(30, 3)
+    callers[20] = [event | {"namespace": "/forbidden"} for event in callers[20]]
+    with HttpFront(node) as front:
+        front.latency = 0.02
+        start(client := Client(package, front, token=token), callers)
+        pairs = outcomes(client, callers)
+    failed = [(event["data"], result["error"]) for event, result in pairs if "id" not in result]
+    expect_equal(failed, [(f"20.{n}", "Denied") for n in range(3)], "failures")
+    node.weir("access", "off", env=admin)
+    expect_stored(node, pairs)
+
+
+@scenario
+def never_repeats_a_shared_request_whose_answer_is_lost(folder: str, package: str) -> None:
+    node = Server(folder)
+    cut: list[Seen] = []
+
+    def cuts(request: Seen) -> bool:
+        if not cut and (request.is_shared if package in SHARING else request.is_produce):
+            cut.append(request)
+        return any(each is request for each in cut)
+
+    callers = callers_of(30, 3)
+    with HttpFront(node) as front:
+        front.latency, front.cuts = 0.02, cuts
+        start(client := Client(package, front), callers)
+        pairs = outcomes(client, callers)
+    expect_equal({each["error"] for each in failures(pairs)}, {"UnknownOutcome"}, "errors")
+    expect_stored(node, pairs)
+    expect_equal(len(texts(node, "/many/*")), len(pairs), "the number of events")
+
+
+@scenario
+def a_cancelled_caller_harms_no_other(folder: str, package: str) -> None:
+    """The keyed produces show the proxy that the calls before them have been cancelled."""
+    node = Server(folder)
+    callers = callers_of(20, 2)
+    for first, second in callers[::2]:
+        second["key"] = "k"
+        if package != "python":  # a thread cannot be cancelled
+            first["cancel_after"] = MOMENT / 4
+    with HttpFront(node) as front:
+        front.hold()
+        start(client := Client(package, front), callers)
+        if package != "python":
+            wait_until(lambda: sum(map(is_keyed, front.produces())) >= 10, "the cancellations", 45)
+        front.release_after(1)
+        pairs = outcomes(client, callers)
+    for event, result in pairs:
+        expect(("cancelled" if "cancel_after" in event else "id") in result, json.dumps(result))
+    expect_stored(node, pairs)
+
+
+def is_keyed(request: Seen) -> bool:
+    return "idempotency-key" in request.headers or "key=" in request.target
+
+
+main()
