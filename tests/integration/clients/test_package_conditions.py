@@ -294,7 +294,8 @@ def gives_each_of_many_callers_its_own_event(folder: str, package: str) -> None:
         expect(package not in SHARING or len(front.produces()) < len(pairs), "nothing was shared")
         client.ask("produce", namespace="/later", data="x")
         newest = max(result["id"] for _, result in pairs)
-        expect_equal(front.produces()[-1].headers.get("weir-last-id"), newest, "the last id")
+        last_id = front.produces()[-1].headers.get("weir-last-id", "")
+        expect_equal(last_id.partition("@")[0], newest, "the last id")
     stored = Client(package, node).send("consume", patterns=["/many/*"]).items()
     found = {each["id"]: (each["namespace"], each["hex"]) for each in stored}
     sent = {result["id"]: (event["namespace"], event["hex"]) for event, result in pairs}
@@ -308,7 +309,7 @@ def gives_each_of_many_callers_its_own_event(folder: str, package: str) -> None:
 @scenario
 def fails_only_the_caller_whose_event_is_refused(folder: str, package: str) -> None:
     node = Server(folder)
-    token = node.weir("access", "add", "shop", "--produce", "/many/*").lines[0]
+    token = node.weir("access", "add", "shop", "--produce", "/many/**").lines[0]
     admin = {"WEIR_TOKEN": node.weir("access", "add", "boss", "--admin").lines[0]}
     node.weir("access", "on")
     callers = callers_of(30, 3)
