@@ -21,8 +21,9 @@ from ._errors import (
     WeirError,
 )
 from ._events import Event, NewEvent, Produced, Removal, Timer, pattern_of
-from ._local_node import LocalNode, local_node
-from ._managing import Change, Namespace, NewToken, Policy, PolicyPreview, Subscription, Token
+from ._local_node import AsyncLocalNode, LocalNode, local_node
+from ._managing import Change, Erased, Namespace, NewToken, Policy, PolicyPreview
+from ._managing import Subscription, Token
 from ._reading import AsyncEvents
 from ._transacting import Append, Cancel, Check, Committed, Part, PartResult, Trim
 from ._working import AsyncJob
@@ -32,6 +33,7 @@ __all__ = [
     "Append",
     "AsyncEvents",
     "AsyncJob",
+    "AsyncLocalNode",
     "AsyncWeir",
     "BadBlob",
     "BadRequest",
@@ -41,6 +43,7 @@ __all__ = [
     "Committed",
     "Conflict",
     "Denied",
+    "Erased",
     "ErrorReply",
     "Event",
     "Events",

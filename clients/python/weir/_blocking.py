@@ -9,6 +9,7 @@ from ._aggregates import Aggregate, Loaded
 from ._blobs import Download
 from ._client import AsyncWeir, Source
 from ._events import Duration, Event, Produced, Timer
+from ._http import CONNECTIONS_DEFAULT
 from ._interrupts import SignalWatch, is_handling_interrupt
 from ._managing import Namespace, Subscription, Token
 from ._managing import namespace_pages, subscription_pages, token_pages
@@ -126,7 +127,8 @@ class Weir:
     A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
     the system's certificates. The client uses only nodes of one cluster: that with the uuid
     `cluster`, or else the first that answers. `token` may be a function, which is
-    called at the first request, and again when a node refuses its token.
+    called at the first request, and again when a node refuses its token. At most `max_connections`
+    calls are under way at a node, besides tails and workers; further calls wait.
     """
 
     def __init__(
@@ -136,9 +138,15 @@ class Weir:
         timeout: Duration = 30,
         tls: ssl.SSLContext | None = None,
         cluster: str | None = None,
+        max_connections: int = CONNECTIONS_DEFAULT,
     ) -> None:
         self._inner = _OnBlockingSockets(
-            *urls, token=token, timeout=timeout, tls=tls, cluster=cluster
+            *urls,
+            token=token,
+            timeout=timeout,
+            tls=tls,
+            cluster=cluster,
+            max_connections=max_connections,
         )
 
     def __enter__(self) -> Self:
@@ -170,6 +178,7 @@ class Weir:
     set_token_rights = _blocking(AsyncWeir.set_token_rights)
     set_token_expiry = _blocking(AsyncWeir.set_token_expiry)
     remove_token = _blocking(AsyncWeir.remove_token)
+    erase = _blocking(AsyncWeir.erase)
     policies = _blocking(AsyncWeir.policies)
     set_policy = _blocking(AsyncWeir.set_policy)
     preview_policy = _blocking(AsyncWeir.preview_policy)
@@ -252,7 +261,8 @@ class Weir:
         It fetches up to `batch` jobs at once, and a thread extends their leases. A job counts as
         failed if the loop moves on or ends without its `ack`, except after Ctrl-C. A failed job
         comes again after `retry_delay`, doubled for each earlier attempt up to `retry_delay_max`.
-        If neither is given, the subscription's backoff applies, or else 1 s and 5 minutes.
+        If neither is given, the subscription's backoff applies, or else that of this client's
+        `subscribe`, or else 1 s and 5 minutes.
         """
         backoff = Backoff(retry_delay, retry_delay_max)
         return _generate_jobs(Worker(self._inner._cluster, name, batch, idle, on_gone, backoff))

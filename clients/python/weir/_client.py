@@ -20,6 +20,7 @@ from ._events import (
     Duration,
     Event,
     Expect,
+    NewEvent,
     Produced,
     Timer,
     any_attribute_parameters,
@@ -32,7 +33,7 @@ from ._events import (
     time_text,
     to_json,
 )
-from ._http import Node, Request
+from ._http import CONNECTIONS_DEFAULT, Node, Request
 from ._identity import Identity
 from ._interrupts import is_handling_interrupt
 from ._managing import Managing
@@ -40,10 +41,11 @@ from ._processing import Handler, Processor
 from ._producing import store
 from ._reading import AsyncEvents, OnGone, OnRestore
 from ._runtime import AsyncioRuntime, Runtime
+from ._subscribing import subscribe
 from ._timers import TimerPages, timer_path
 from ._transacting import Committed, Part, transact
 from ._updating import History, append_decided
-from ._working import AsyncJob, Backoff, Worker, subscription_path
+from ._working import AsyncJob, Backoff, Worker, remember_delays, subscription_path
 
 LAST_ATTEMPTS_MAX = 8
 PARKED_IDS_PER_REQUEST = 200
@@ -88,7 +90,8 @@ class AsyncWeir(Managing):
     A call tries the nodes for about `timeout` seconds. `tls` is for https URLs, and defaults to
     the system's certificates. The client uses only nodes of one cluster: that with the uuid
     `cluster`, or else the first that answers. `token` may be a function, also async, which is
-    called at the first request, and again when a node refuses its token.
+    called at the first request, and again when a node refuses its token. At most `max_connections`
+    calls are under way at a node, besides tails and workers; further calls wait.
     """
 
     _runtime: Runtime = AsyncioRuntime()
@@ -100,6 +103,7 @@ class AsyncWeir(Managing):
         timeout: Duration = 30,
         tls: ssl.SSLContext | None = None,
         cluster: str | None = None,
+        max_connections: int = CONNECTIONS_DEFAULT,
     ) -> None:
         if not urls:
             raise ValueError("pass the URL of at least one node, such as 'http://localhost:3000'")
@@ -109,8 +113,10 @@ class AsyncWeir(Managing):
             raise TypeError("tls is an SSLContext, such as ssl.create_default_context(cafile=FILE)")
         if not seconds_of(timeout) > 0:
             raise ValueError("the timeout must be above 0")
+        if not isinstance(max_connections, int) or max_connections < 1:
+            raise ValueError("max_connections must be a whole number, at least 1")
         credentials = Credentials(self._runtime, token, seconds_of(timeout))
-        nodes = [Node(self._runtime, url, credentials, tls) for url in urls]
+        nodes = [Node(self._runtime, url, credentials, tls, max_connections) for url in urls]
         self._cluster = Cluster(self._runtime, nodes, Identity(nodes, cluster), seconds_of(timeout))
 
     async def __aenter__(self) -> Self:
@@ -129,6 +135,7 @@ class AsyncWeir(Managing):
         namespace: str,
         data: object = None,
         *,
+        type: str | None = None,
         attributes: Attributes | None = None,
         parent: str | None = None,
         expect: Expect | None = None,
@@ -142,8 +149,16 @@ class AsyncWeir(Managing):
 
         With `delay` or `at`, it sets a timer, and the event appears then. With one of these, `key`
         or `expect`, it is sent again until a node answers, and is stored once. Otherwise a lost
-        answer raises UnknownOutcome.
+        answer raises UnknownOutcome. `type` is stored as an attribute. `data` may be a NewEvent,
+        whose own options count first, as in a batch.
         """
+        if type is not None:
+            attributes = {**(attributes or {}), "type": type}
+        if isinstance(new := data, NewEvent):
+            typed = {} if new.type is None else {"type": new.type}
+            attributes = {**(attributes or {}), **(new.attributes or {}), **typed}
+            namespace = namespace if new.namespace is None else new.namespace
+            data, parent, ttl = new.data, new.parent or parent, ttl if new.ttl is None else new.ttl
         return await store(
             self._cluster,
             namespace,
@@ -396,6 +411,7 @@ class AsyncWeir(Managing):
         retry_delay_max: Duration | None = None,
         attributes: Attributes | None = None,
         any_attributes: Attributes | None = None,
+        update: bool = False,
         **options: object,
     ) -> dict[str, Any]:
         """Creates a durable subscription unless it exists, and returns its description.
@@ -403,6 +419,7 @@ class AsyncWeir(Managing):
         A failed job comes again after `retry_delay`, doubled for each earlier attempt up to
         `retry_delay_max`. Further options are those of `weir subscriptions create`, such as
         `attempts` and `group_key`. Raises Conflict if the subscription exists with other options.
+        With `update`, the given attempts, ack_wait, concurrency and retry delays replace its own.
         `attributes` and `any_attributes` select events, as in `consume`.
         """
         self._cluster.warn_of_contradictions(attributes)
@@ -419,11 +436,13 @@ class AsyncWeir(Managing):
             for option, value in options.items()
             if value is not None
         }
-        request = Request("PUT", subscription_path(name), query, to_json(body).encode())
-        return dict(await self._cluster.call(request))
+        description = await subscribe(self._cluster, name, query, body, update)
+        remember_delays(self._cluster, name, retry_delay, retry_delay_max)
+        return description
 
     async def unsubscribe(self, name: str) -> None:
         """Deletes a durable subscription, or raises NotFound."""
+        self._cluster.retry_delays.pop(name, None)
         await self._cluster.call(Request("DELETE", subscription_path(name)))
 
     async def retry(self, name: str, ids: Iterable[str] | None = None) -> int:
@@ -468,7 +487,8 @@ class AsyncWeir(Managing):
         It fetches up to `batch` jobs at once, and extends their leases. A job counts as failed if
         the loop moves on or ends without its `ack`, unless its task is cancelled. A failed job
         comes again after `retry_delay`, doubled for each earlier attempt up to `retry_delay_max`.
-        If neither is given, the subscription's backoff applies, or else 1 s and 5 minutes.
+        If neither is given, the subscription's backoff applies, or else that of this client's
+        `subscribe`, or else 1 s and 5 minutes.
         """
         backoff = Backoff(retry_delay, retry_delay_max)
         return _generate_jobs(Worker(self._cluster, name, batch, idle, on_gone, backoff))

@@ -1,28 +1,37 @@
 """Chooses the node for a request, and decides whether a failed request may be sent again."""
 
 import contextlib
+import itertools
 import json
 import logging
+import math
 import random
 import ssl
 import time
 from collections.abc import Sequence
 from typing import Any
 
+from ._credentials import TOKEN_FAILURE
 from ._errors import Unavailable, UnknownOutcome, VersionConflict, WeirError
 from ._errors import error_of_answer, old_nodes_explained
 from ._events import Attributes, contradictions
 from ._http import Exchange, Node, Request
 from ._identity import HEADER, Identity, WrongCluster
+from ._pool import Ticket
 from ._runtime import Runtime
 
 log = logging.getLogger("weir")
 
 SILENCE_SECONDS_MAX = 10.0
+DOUBLED_SILENCE_SECONDS_MAX = 120.0
+CONNECT_SECONDS_MAX = 3.0  # while there are nodes that the call has not tried
+UPLOAD_BYTES_PER_SECOND = 16_000  # the end of an upload waits in buffers, and drains unseen
 PAUSE_SECONDS_MAX = 1.0
+RETRY_AFTER_SECONDS_MAX = 10.0
 PROBE_SECONDS = 2.0
 SEARCH_PAUSE_SECONDS = 5.0
 WARNINGS_REMEMBERED = 1000
+THROTTLED = "HTTP status 429, too many requests"
 
 # After these errors nothing is stored, and another node or a later attempt may succeed.
 _REFUSALS = ("no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow")
@@ -40,7 +49,11 @@ class Cluster:
         self.credentials = nodes[0].credentials
         self.current = nodes[0]
         self.timeout = timeout
+        self.is_endless = False  # it serves a processor without `idle`
+        # For each subscription: the retry delay and its maximum that this client has asked for.
+        self.retry_delays: dict[str, tuple[float, float | None]] = {}
         self._next_search = 0.0
+        self._probe_seconds = PROBE_SECONDS
         self._warned: set[str] = set()
         # For each namespace of snapshots: the settings and the version of the last refused one.
         self.refused_snapshots: dict[str, tuple[object, int]] = {}
@@ -65,7 +78,20 @@ class Cluster:
                 "for any of them, use any_attributes",
             )
 
+    @property
+    def silence_limit(self) -> float:
+        return min(SILENCE_SECONDS_MAX, self.timeout / 2)
+
+    def choose(self) -> Node:
+        """Returns the node for an attempt. Its silence counts across calls, also cancelled ones."""
+        node = self.current
+        if time.monotonic() - node.silent_since >= self.silence_limit:
+            log.warning("%s has not answered for %g s", node.url, self.silence_limit)
+            self.leave(node)
+        return self.current
+
     def leave(self, node: Node) -> None:
+        node.silent_since = math.inf
         if self.current is node:
             self.current = self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
 
@@ -77,22 +103,26 @@ class Cluster:
         if reach is None or len(self.nodes) == 1 or time.monotonic() < self._next_search:
             return False
         request = Request("GET", "/readyz", {"read": True, "reach": reach + 1})
+        seconds = self._probe_seconds
         for node in self.nodes:
-            if await self._probe(node, request) and (
-                needed is None or await self._probe(node, Request("GET", needed, {}))
+            if await self._probe(node, request, seconds) and (
+                needed is None or await self._probe(node, Request("GET", needed, {}), seconds)
             ):
+                self.current.silent_since = math.inf
                 self.current = node
                 return True
         self._next_search = time.monotonic() + SEARCH_PAUSE_SECONDS
         return False
 
-    async def _probe(self, node: Node, request: Request) -> bool:
+    async def _probe(self, node: Node, request: Request, seconds: float) -> bool:
         try:
-            exchange = Exchange(node, await node.connect(PROBE_SECONDS), PROBE_SECONDS)
+            exchange = Exchange(node, await node.connect(seconds), seconds)
             with contextlib.closing(exchange):
                 await exchange.start(self.identity.named(request, node))
                 await exchange.read_all()
-        except OSError:
+        except OSError as error:
+            if isinstance(error, TimeoutError):
+                self._probe_seconds = max(PROBE_SECONDS, min(2 * seconds, self.silence_limit))
             return False
         return exchange.status == 200
 
@@ -106,54 +136,89 @@ class Cluster:
             return await self.call(request)
 
 
+class _Failure(Exception):
+    """An attempt has failed: its node, the error, and whether it may have had its effect.
+
+    Without an error, the next attempt goes to the same node at once.
+    """
+
+
 class Attempts:
     """The attempts at one request. They end `timeout` after the start or the last `reset`."""
 
     def __init__(
-        self, cluster: Cluster, timeout: float, wait: float = 0.0, is_optional: bool = False
+        self,
+        cluster: Cluster,
+        timeout: float,
+        wait: float = 0.0,
+        is_optional: bool = False,
+        is_patient: bool = False,
     ) -> None:
         """The node may hold its answer back for `wait` seconds on purpose.
 
         An optional request gets one attempt, because the caller has better things to do.
+        A patient request calls a token function that has failed again.
         """
         self._cluster = cluster
         self._is_optional = is_optional
+        self._is_patient = is_patient or cluster.is_endless
         self._timeout = timeout
         self._wait = wait
         self._denials: set[int | None] = set()  # each of these statuses has had its second attempt
-        self.silence = wait + min(SILENCE_SECONDS_MAX, cluster.timeout / 2, timeout / 2)
+        self._first_silence = min(cluster.silence_limit, timeout / 2)
         self.reset()
 
     def reset(self) -> None:
+        self.silence = self._first_silence  # for which a node may be silent, beyond `wait`
         self._deadline = time.monotonic() + self._wait + self._timeout
         self._failures: dict[str, str] = {}
         self._count = 0
+        self._timeouts = 0  # in this round
+        self._retry_after = 0.0  # the longest in this round
         self._hopeless: set[Node] = set()  # the nodes whose last failure will not pass
+
+    def _left(self) -> float:
+        return self._deadline - time.monotonic()
 
     async def failed(self, node: Node, error: Exception) -> None:
         """Moves on to the next node, after a pause if all have failed; or raises Unavailable."""
         cluster = self._cluster
         cause = str(error) or "timed out"
-        if node.url not in self._failures:
+        last = self._failures.get(node.url)
+        if last is None or (cause == THROTTLED and last != THROTTLED):
             log.warning("%s has failed: %s", node.url, cause)
         self._failures[node.url] = cause
         self._count += 1
+        self._timeouts += isinstance(error, TimeoutError)
         self._denials.clear()  # an outage may outlast several tokens
         cluster.leave(node)
-        rounds, rest = divmod(self._count, len(cluster.nodes))
-        left = self._deadline - time.monotonic()
         # Concurrent calls move the current node too, so this call may meet one node repeatedly.
         if isinstance(error, ssl.SSLCertVerificationError | WrongCluster):
             self._hopeless.add(node)
         else:
             self._hopeless.discard(node)
         is_hopeless = self._hopeless.issuperset(cluster.nodes)
-        if left <= 0 or is_hopeless or self._is_optional:
-            causes = "; ".join(f"{url}: {cause}" for url, cause in self._failures.items())
-            raise Unavailable(f"no node has served the request ({causes})") from error
-        if rest == 0:
-            pause = min(PAUSE_SECONDS_MAX, 0.025 * 2 ** min(rounds, 10)) * random.uniform(0.5, 1)
-            await cluster.runtime.sleep(min(pause, left))
+        if self._left() <= 0 or is_hopeless or self._is_optional:
+            raise self._unavailable() from error
+        if self._count % len(cluster.nodes) == 0:
+            await self._end_round()
+
+    def _unavailable(self) -> Unavailable:
+        causes = "; ".join(f"{url}: {cause}" for url, cause in self._failures.items())
+        return Unavailable(f"no node has served the request ({causes})")
+
+    async def _end_round(self) -> None:
+        cluster = self._cluster
+        if self._timeouts == len(cluster.nodes):  # the network may only be slow
+            most = min(cluster.timeout, self._left(), DOUBLED_SILENCE_SECONDS_MAX)
+            self.silence = max(self._first_silence, min(2 * self.silence, most))
+        asked = min(self._retry_after, RETRY_AFTER_SECONDS_MAX)
+        self._timeouts, self._retry_after = 0, 0.0
+        await self._pause(self._count // len(cluster.nodes), asked)
+
+    async def _pause(self, rounds: int, least: float = 0.0) -> None:
+        pause = min(PAUSE_SECONDS_MAX, 0.025 * 2 ** min(rounds, 10)) * random.uniform(0.5, 1)
+        await self._cluster.runtime.sleep(max(0, min(max(pause, least), self._left())))
 
     async def open(self, request: Request) -> Exchange:
         """Returns a successful answer, whose body the caller reads."""
@@ -168,8 +233,6 @@ class Attempts:
         """Returns status and JSON. Only a key lets it send the request twice."""
         doubts: list[Exception] = []
         once = key is None
-        if once:
-            self.silence = self._wait + self._timeout  # there is no second attempt to save time for
         try:
             exchange, answer = await self._send(request, doubts, once)
             return exchange.status, answer
@@ -190,7 +253,6 @@ class Attempts:
     async def change(self, request: Request, remedy: str) -> Any:
         """Sends a request that must not be repeated, and returns its JSON."""
         doubts: list[Exception] = []
-        self.silence = self._wait + self._timeout
         try:
             return (await self._send(request, doubts, once=True))[1]
         except WeirError as error:
@@ -206,53 +268,112 @@ class Attempts:
         streams: bool = False,
     ) -> tuple[Exchange, Any]:
         """Adds to `doubts` each failure after which the request may have had its effect."""
-        identity, credentials = self._cluster.identity, self._cluster.credentials
         self._denials.clear()
         while True:
-            token_serial = await credentials.prepare()
-            node = self._cluster.current
+            await self._prepare_token()
             try:
-                connection = await identity.connect(node, self.silence)
-            except OSError as error:
-                await self.failed(node, error)
+                return await self._attempt(request, once, streams)
+            except _Failure as failure:
+                node, error, is_in_doubt = failure.args
+            if error is None:
                 continue
-            exchange = Exchange(node, connection, self.silence)
-            sent = identity.named(request, node)
-            failure: Exception
-            try:
-                return exchange, await _perform(exchange, identity, sent, streams)
-            except OSError as error:
-                failure = error
-            except WeirError as error:
-                if error.status == 401:
-                    credentials.discard(token_serial)
-                if credentials.may_have_expired(error) and error.status not in self._denials:
-                    self._denials.add(error.status)
-                    continue
-                if error.status == 501 and not exchange.cluster and HEADER in sent.headers:
-                    await self._meet_old_node(node)
-                    continue
-                if error.type == "wrong_cluster":
-                    await self.failed(node, WrongCluster(error.detail))
-                    continue
-                if error.type in _REFUSALS:
-                    await self.failed(node, error)
-                    continue
-                if not error.status or error.status < 500 or error.status == 501:
-                    raise
-                failure = error
-            if doubts is not None:
-                doubts.append(failure)
-            if once:
+            if is_in_doubt and doubts is not None:
+                doubts.append(error)
+            if is_in_doubt and once:
                 self._cluster.leave(node)
-                raise WeirError(f"{node.url}: {str(failure) or 'timed out'}") from failure
-            await self.failed(node, failure)
+                raise WeirError(f"{node.url}: {str(error) or 'timed out'}") from error
+            await self.failed(node, error)
 
-    async def _meet_old_node(self, node: Node) -> None:
+    async def _prepare_token(self) -> None:
+        credentials = self._cluster.credentials
+        if not self._is_patient:
+            return await credentials.prepare()
+        next_warning = 0.0
+        for rounds in itertools.count(1):
+            try:
+                return await credentials.prepare_in_background(self._deadline)
+            except WeirError as error:
+                if self._left() <= 0:
+                    raise Unavailable(error.detail, type=TOKEN_FAILURE) from error
+                if time.monotonic() >= next_warning:
+                    log.warning("%s; waiting for a token", error)
+                    next_warning = time.monotonic() + credentials.timeout
+            await self._pause(rounds)
+
+    async def _attempt(self, request: Request, once: bool, streams: bool) -> tuple[Exchange, Any]:
+        """Makes one attempt, in a place of the node's pool if the request needs one."""
+        is_held = self._wait > 0 or request.query.get("wait-for")
+        is_pooled = not (is_held or request.is_for_worker or request.query.get("follow"))
+        while True:
+            node = self._cluster.choose()
+            with node.pool.queue() if is_pooled else contextlib.nullcontext() as ticket:
+                if ticket and not await self._wait_for_place(node, ticket):
+                    continue
+                if not is_held:
+                    node.silent_since = min(node.silent_since, time.monotonic())
+                return await self._exchange(node, request, once, streams)
+
+    async def _wait_for_place(self, node: Node, ticket: Ticket) -> bool:
+        """Returns False if the client has left the node meanwhile."""
+        while True:
+            has_place = await node.pool.wait(ticket, max(0, min(self.silence, self._left())))
+            if not has_place and (self._left() <= 0 or self._is_optional):
+                self._failures[node.url] = (
+                    f"all {node.pool.size} connections were busy: make fewer calls at once, or "
+                    "raise max_connections"
+                )
+                raise self._unavailable()
+            if self._cluster.choose() is not node:
+                return False
+            if has_place:
+                return True
+
+    async def _exchange(
+        self, node: Node, request: Request, once: bool, streams: bool
+    ) -> tuple[Exchange, Any]:
+        """Raises _Failure if another attempt may succeed."""
+        cluster = self._cluster
+        identity, credentials = cluster.identity, cluster.credentials
+        has_choice = len(cluster.nodes) > max(self._count, 1)
+        tcp_seconds = CONNECT_SECONDS_MAX if has_choice else math.inf
+        try:
+            connection = await identity.connect(node, self.silence, tcp_seconds)
+        except OSError as error:
+            raise _Failure(node, error, False) from None
+        # Without a second attempt, there is no reason to save time.
+        seconds = self._wait + (self._timeout if once else self.silence)
+        seconds += min(len(request.body) / UPLOAD_BYTES_PER_SECOND, self.silence / 2)
+        exchange = Exchange(node, connection, seconds)
+        sent, token_serial = identity.named(request, node), credentials.serial
+        try:
+            return exchange, await _perform(exchange, identity, sent, streams)
+        except OSError as error:
+            raise _Failure(node, error, True) from None
+        except WeirError as error:
+            if error.status == 401:
+                credentials.discard(token_serial)
+            if credentials.may_have_expired(error) and error.status not in self._denials:
+                self._denials.add(error.status)
+                raise _Failure(node, None, False) from None
+            if error.status == 501 and not exchange.cluster and HEADER in sent.headers:
+                raise _Failure(node, await self._meet_old_node(node), False) from None
+            if error.type == "wrong_cluster":
+                raise _Failure(node, WrongCluster(error.detail), False) from None
+            if error.status == 429:
+                self._retry_after = max(self._retry_after, exchange.retry_after)
+                raise _Failure(node, WeirError(THROTTLED, 429), False) from None
+            if error.type in _REFUSALS:
+                raise _Failure(node, error, False) from None
+            if not error.status or error.status < 500 or error.status == 501:
+                raise
+            raise _Failure(node, error, True) from None
+
+    async def _meet_old_node(self, node: Node) -> OSError | None:
         try:
             await self._cluster.identity.compare_status(node, self.silence)
         except OSError as error:
-            await self.failed(node, error)
+            return error
+        return None
 
 
 async def _perform(exchange: Exchange, identity: Identity, request: Request, streams: bool) -> Any:

@@ -13,6 +13,8 @@ from ._runtime import BlockingRuntime, Runtime
 TokenFunction = Callable[[], str | Awaitable[str]]
 
 POLL_SECONDS = 0.01
+PATIENCE_TIMEOUTS_MAX = 8
+TOKEN_FAILURE = "token_function"  # the type of the errors about the function
 
 
 def _header_of(token: str) -> str:
@@ -30,31 +32,65 @@ class Credentials:
         self.header = _header_of(token) if token and isinstance(token, str) else ""
         self._function = token if callable(token) else None
         self._runtime = runtime
-        self._timeout = timeout
-        self._serial = 0  # counts the function's results
+        self.timeout = timeout
+        self._patience = timeout  # for an async function in the background
+        self.serial = 0  # counts the function's results
         self._refused_serial = 0
         self._renewing = threading.Lock()  # polled, so that it suits threads and any event loop
 
-    async def prepare(self) -> int:
-        """Renews `header` if necessary, and returns its serial number. Raises WeirError."""
-        deadline = time.monotonic() + self._timeout
-        while self._function and self._refused_serial == self._serial:
+    async def prepare(self) -> None:
+        """Renews `header` if necessary, in the caller's thread or task. Raises WeirError."""
+        deadline = time.monotonic() + self.timeout
+        while self._is_stale():
             if self._renewing.acquire(blocking=False):
                 try:
-                    if self._refused_serial == self._serial:
-                        self.header = await self._fetch_header(self._function)
-                        self._serial += 1
-                    return self._serial
+                    return await self._renew(self.timeout)
                 finally:
                     self._renewing.release()
-            if time.monotonic() >= deadline:
-                raise WeirError(f"the token function has not returned in {self._timeout:g} s")
-            await self._runtime.sleep(POLL_SECONDS)
-        return self._serial
+            await self._pause(deadline)
+
+    async def prepare_in_background(self, deadline: float) -> None:
+        """Like `prepare`, but a function that hangs cannot hold the caller.
+
+        The function is not called again before it has ended, and a late token is used.
+        """
+        deadline = min(deadline, time.monotonic() + self.timeout)
+        outcomes: list[WeirError | None] = []
+        has_started = False
+
+        async def renew() -> None:
+            try:
+                await self._renew(self._patience)
+                outcomes.append(None)
+            except WeirError as error:
+                outcomes.append(error)
+
+        while self._is_stale() and not outcomes:
+            if not has_started and self._renewing.acquire(blocking=False):
+                has_started = True
+                self._runtime.spawn(renew, self._renewing.release)
+            await self._pause(deadline)
+        if outcomes and outcomes[0]:
+            raise outcomes[0]
+
+    def _is_stale(self) -> bool:
+        return self._function is not None and self._refused_serial == self.serial
+
+    async def _pause(self, deadline: float) -> None:
+        if time.monotonic() >= deadline:
+            raise WeirError("the token function has not returned in time", type=TOKEN_FAILURE)
+        await self._runtime.sleep(POLL_SECONDS)
+
+    async def _renew(self, seconds: float) -> None:
+        assert self._function and self._renewing.locked()
+        if self._is_stale():
+            self.header = await self._fetch_header(self._function, seconds)
+            self.serial += 1
+            self._patience = self.timeout
 
     def discard(self, serial: int) -> None:
         """Notes that a node has refused this token."""
-        if serial == self._serial:
+        if serial == self.serial:
             self._refused_serial = serial
 
     def may_have_expired(self, error: Exception) -> bool:
@@ -67,16 +103,20 @@ class Credentials:
             return False
         return error.status == 401 or error.type == "denied"
 
-    async def _fetch_header(self, function: TokenFunction) -> str:
+    async def _fetch_header(self, function: TokenFunction, seconds: float) -> str:
+        began = time.monotonic()
         try:
             token = function()
             if inspect.isawaitable(token):
                 if isinstance(self._runtime, BlockingRuntime):
                     raise TypeError("an async token function needs AsyncWeir")
-                async with asyncio.timeout(self._timeout):
+                async with asyncio.timeout(seconds):
                     token = await token
             if not isinstance(token, str) or not token.strip():
                 raise TypeError("the token function must return a str that is not empty")
             return _header_of(token)
         except Exception as error:  # its message may contain secrets
-            raise WeirError(f"the token function has failed with {type(error).__name__}") from error
+            if time.monotonic() - began > 0.99 * seconds:
+                self._patience = min(2 * seconds, PATIENCE_TIMEOUTS_MAX * self.timeout)
+            detail = f"the token function has failed with {type(error).__name__}"
+            raise WeirError(detail, type=TOKEN_FAILURE) from error

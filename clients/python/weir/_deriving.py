@@ -3,11 +3,14 @@
 import base64
 import functools
 import hmac
+import importlib
 import re
 import struct
 import time
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from typing import NamedTuple
 
+from ._cluster import log
 from ._ed25519 import SigningKey
 from ._events import Duration, seconds_of
 
@@ -22,14 +25,40 @@ SPECIAL = r"[*?\[\\]"
 RIGHT = re.compile(rf"(?!/\$)((?P<name>({PLAIN}|\\{SPECIAL})+)|({PLAIN}*/)?\*\*)")
 
 
+class Signer(NamedTuple):
+    public: bytes
+    sign: Callable[[bytes], bytes]
+
+
+@functools.cache
+def _warn_of_own_signatures() -> None:
+    log.warning(
+        "derive_token does not sign in constant time without the package cryptography: "
+        "install it, or weir-client[signing]"
+    )
+
+
+def _signer_of(seed: bytes) -> Signer:
+    try:
+        ed25519 = importlib.import_module("cryptography.hazmat.primitives.asymmetric.ed25519")
+        forms = importlib.import_module("cryptography.hazmat.primitives.serialization")
+        key = ed25519.Ed25519PrivateKey.from_private_bytes(seed)
+    except Exception:  # it is missing, or its OpenSSL lacks Ed25519
+        _warn_of_own_signatures()
+        own = SigningKey(seed)
+        return Signer(own.public, own.sign)
+    public = key.public_key().public_bytes(forms.Encoding.Raw, forms.PublicFormat.Raw)
+    return Signer(public, key.sign)
+
+
 @functools.lru_cache(maxsize=16)
-def signing_key(maker: str) -> SigningKey:
+def signing_key(maker: str) -> Signer:
     if maker.startswith(PREFIX):
         raise ValueError("a derived token cannot make further tokens")
     if not re.fullmatch(r"weir_[A-Za-z0-9_-]{42}[AEIMQUYcgkosw048]", maker):
         raise ValueError("the maker must be a token as `weir access add --delegate` printed it")
     secret = base64.urlsafe_b64decode(maker.removeprefix("weir_") + "=")
-    return SigningKey(hmac.digest(secret, b"weir: key for derived tokens", "sha256"))
+    return _signer_of(hmac.digest(secret, b"weir: key for derived tokens", "sha256"))
 
 
 def encode_entries(rights: str | Iterable[str], literal: bool) -> list[bytes]:

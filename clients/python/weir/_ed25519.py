@@ -1,4 +1,4 @@
-"""Ed25519 signatures (RFC 8032), which Python's library lacks.
+"""Ed25519 signatures (RFC 8032), for programs without the package cryptography.
 
 Python's integers do not work in constant time. To keep the time of a signature from depending on
 its secret scalars, every multiplication makes the same 64 additions, none of them of the neutral

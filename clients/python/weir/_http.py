@@ -1,6 +1,7 @@
 """HTTP/1.1 with one node. A malformed or cut-off answer raises ConnectionError."""
 
 import contextlib
+import math
 import os
 import re
 import ssl
@@ -10,11 +11,11 @@ from dataclasses import dataclass, field
 from urllib.parse import quote, urlsplit
 
 from ._credentials import Credentials
+from ._pool import Pool
 from ._runtime import Connection, Runtime
 
-CONNECT_SECONDS_MAX = 3.0
 IDLE_SECONDS_MAX = 30.0  # well below the time after which a node closes an idle connection
-IDLE_CONNECTIONS_MAX = 16
+CONNECTIONS_DEFAULT = 32
 HEAD_BYTES_MAX = 64 * 1024
 
 _STATUS_LINE = re.compile(rb"HTTP/1\.[01] (\d{3})")
@@ -30,6 +31,7 @@ class Request:
     query: Mapping[str, object] = field(default_factory=dict)
     body: bytes = b""
     headers: Mapping[str, str] = field(default_factory=dict)
+    is_for_worker: bool = False  # it fetches jobs or concerns leases, so it never waits in a pool
 
     def target(self) -> str:
         parameters = []
@@ -54,7 +56,12 @@ class Node:
     """The address of a node, and the idle connections to it. Threads may share it."""
 
     def __init__(
-        self, runtime: Runtime, url: str, credentials: Credentials, tls: ssl.SSLContext | None
+        self,
+        runtime: Runtime,
+        url: str,
+        credentials: Credentials,
+        tls: ssl.SSLContext | None,
+        max_connections: int = CONNECTIONS_DEFAULT,
     ) -> None:
         parts = urlsplit(url)
         if parts.username is not None or parts.query:
@@ -65,6 +72,8 @@ class Node:
             raise ValueError("the URL of a node looks like 'http://localhost:3000'")
         self.url = url
         self.credentials = credentials
+        self.pool = Pool(runtime, max_connections)
+        self.silent_since = math.inf  # the start of the first attempt after the last answer
         self._runtime = runtime
         self._tls = (tls or ssl.create_default_context()) if parts.scheme == "https" else None
         self._address = parts.hostname, parts.port or (443 if self._tls else 80)
@@ -90,14 +99,13 @@ class Node:
                 connection.close()
         return None
 
-    async def connect(self, seconds: float) -> Connection:
+    async def connect(self, seconds: float, tcp_seconds: float = math.inf) -> Connection:
         if connection := self.take_idle():
             return connection
-        seconds = min(seconds, CONNECT_SECONDS_MAX)
-        return await self._runtime.connect(*self._address, self._tls, seconds)
+        return await self._runtime.connect(*self._address, self._tls, seconds, tcp_seconds)
 
     def release(self, connection: Connection) -> None:
-        if self._is_closed or len(self._idle) >= IDLE_CONNECTIONS_MAX:
+        if self._is_closed or len(self._idle) >= self.pool.size:
             connection.close()
         else:
             self._idle.append((connection, time.monotonic(), os.getpid()))
@@ -117,6 +125,7 @@ class Exchange:
         self.status = 0
         self.cluster: str | None = None  # the header Weir-Cluster
         self.last_id = ""  # the header Weir-Last-Id
+        self.retry_after = 0.0  # the header Retry-After, if it has seconds
         self.seconds = seconds  # the longest silence that is tolerated
         self._connection: Connection | None = connection
         self._buffer = b""
@@ -128,7 +137,7 @@ class Exchange:
         """Sends the request, and reads the head of the answer."""
         assert self._connection
         # A node that refuses a large body may answer and close before it has all of it.
-        with contextlib.suppress(ConnectionError):
+        with contextlib.suppress(ConnectionError, ssl.SSLError):
             await self._connection.send(self.node.encode(request), self.seconds)
         while self.status < 200:  # interim answers, such as 100 Continue, have no body
             head = await self._read_head()
@@ -136,6 +145,8 @@ class Exchange:
         headers = {name: value.strip() for name, _, value in lines}
         self.cluster = headers.get(b"weir-cluster", b"").decode("latin-1") or None
         self.last_id = headers.get(b"weir-last-id", b"").decode("latin-1")
+        if (retry_after := headers.get(b"retry-after", b"")).isdigit():
+            self.retry_after = float(retry_after)
         self._is_chunked = headers.get(b"transfer-encoding") == b"chunked"
         self._keeps_alive = head.startswith(b"HTTP/1.1") and headers.get(b"connection") != b"close"
         if not self._is_chunked and self.status != 204:
@@ -176,6 +187,7 @@ class Exchange:
         assert self._connection
         received = await self._connection.receive(self.seconds)
         if received:
+            self.node.silent_since = math.inf
             self._buffer += received
         elif self._left < 0:
             self.close()

@@ -38,13 +38,13 @@ class Identity:
         self._last_id = ""
         self._last_id_lock = threading.RLock()  # a signal handler may write too
 
-    async def connect(self, node: Node, seconds: float) -> Connection:
+    async def connect(self, node: Node, seconds: float, tcp_seconds: float) -> Connection:
         """Raises OSError if the node cannot be reached, or is old and foreign."""
         if connection := node.take_idle():
             return connection
         if self._uuid and node in self._old_nodes:
             await self.compare_status(node, seconds)
-        return await node.connect(seconds)
+        return await node.connect(seconds, tcp_seconds)
 
     def named(self, request: Request, node: Node) -> Request:
         """Returns the request with the headers, if the node knows them."""
@@ -111,7 +111,7 @@ class Identity:
             body = await exchange.read_all()
         if exchange.cluster not in (None, "none"):
             return exchange.cluster, True
-        if exchange.status >= 500:
+        if exchange.status >= 500 or exchange.status == 429:
             raise ConnectionError(f"cannot learn the node's cluster: status {exchange.status}")
         try:
             status: dict[str, Any] = json.loads(body)

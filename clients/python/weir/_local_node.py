@@ -1,5 +1,6 @@
 """Runs weir-server as a child process."""
 
+import asyncio
 import contextlib
 import json
 import os
@@ -8,13 +9,18 @@ import secrets
 import subprocess
 import tempfile
 from collections import deque
-from collections.abc import Iterator, Mapping
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from typing import Any, ParamSpec, TypeVar
 
 from ._blocking import Weir
+from ._client import AsyncWeir
 from ._errors import WeirError
 
 _READY = "ready: native "
 _LINES_KEPT = 10
+
+P = ParamSpec("P")
+T = TypeVar("T")
 
 
 class LocalNode(Weir):
@@ -27,33 +33,89 @@ class LocalNode(Weir):
         self.pid = pid
 
 
-@contextlib.contextmanager
+class AsyncLocalNode(AsyncWeir):
+    """The client that `async with local_node()` gives."""
+
+    def __init__(self, url: str, token: str | None, pid: int) -> None:
+        super().__init__(url, token=token)
+        self.url = url
+        self.token = token
+        self.pid = pid
+
+
+class NodeContext:
+    """Runs a node during a `with` or `async with` block, or during a decorated function."""
+
+    def __init__(self, spawn: Callable[[], subprocess.Popen[str]], token: str | None) -> None:
+        self._spawn = spawn
+        self._token = token
+
+    def __enter__(self) -> LocalNode:
+        self._blocking = self._run()
+        return self._blocking.__enter__()
+
+    def __exit__(self, *failure: Any) -> None:
+        self._blocking.__exit__(*failure)
+
+    async def __aenter__(self) -> AsyncLocalNode:
+        self._async = self._run_async()
+        return await self._async.__aenter__()
+
+    async def __aexit__(self, *failure: Any) -> None:
+        await self._async.__aexit__(*failure)
+
+    def __call__(self, function: Callable[P, T]) -> Callable[P, T]:
+        return self._run()(function)
+
+    @contextlib.contextmanager
+    def _run(self) -> Iterator[LocalNode]:
+        server = self._spawn()
+        try:
+            with LocalNode(_read_url(server), self._token, server.pid) as client:
+                yield client
+        finally:
+            server.terminate()
+            status = server.wait()
+        _check_end(status)
+
+    @contextlib.asynccontextmanager
+    async def _run_async(self) -> AsyncIterator[AsyncLocalNode]:
+        server = self._spawn()
+        try:
+            url = await asyncio.to_thread(_read_url, server)
+            async with AsyncLocalNode(url, self._token, server.pid) as client:
+                yield client
+        finally:
+            server.terminate()
+            status = await asyncio.to_thread(server.wait)
+        _check_end(status)
+
+
 def local_node(
     directory: str | os.PathLike[str] | None = None,
     *,
     settings: Mapping[str, object] | None = None,
     admin_token: str | None = None,
     program: str | os.PathLike[str] = "weir-server",
-) -> Iterator[LocalNode]:
+) -> NodeContext:
     """Runs a node on a free loopback port, until the `with` block or this process ends.
 
+    `with` gives a blocking client, and `async with` gives a client for asyncio.
     Without a `directory`, the data is temporary, and a random token keeps other users out.
     `admin_token` turns access on, which a directory remembers. `settings` has the keys of
     weir.yaml. Raises WeirError if the node does not start, or at the end if it has failed.
     """
-    settings = {"port": 0, **(settings or {})}
-    if "data_dir" in settings:
+    config: dict[str, object] = {"port": 0, **(settings or {})}
+    if "data_dir" in config:
         raise ValueError("pass the directory as the first argument, not as the setting data_dir")
     if directory is None and admin_token is None:
         admin_token = "weir_" + secrets.token_urlsafe(32)
     place = "--temporary" if directory is None else f"--data-dir={os.fspath(directory)}"
-    server = _spawn([os.fspath(program), place], settings, admin_token)
-    try:
-        with LocalNode(_read_url(server), admin_token, server.pid) as client:
-            yield client
-    finally:
-        server.terminate()
-        status = server.wait()
+    command = [os.fspath(program), place]
+    return NodeContext(lambda: _spawn(command, config, admin_token), admin_token)
+
+
+def _check_end(status: int) -> None:
     if status != 0:
         raise WeirError(f"weir-server ended with status {status}; set log.dest to keep its log")
 

@@ -6,12 +6,13 @@ from datetime import datetime
 from typing import Any, Literal, NotRequired, TypedDict, cast
 from urllib.parse import quote
 
-from ._cluster import Attempts, Cluster
+from ._cluster import Attempts, Cluster, log
 from ._events import Duration, duration_text, time_text, to_json
 from ._http import Request
-from ._working import subscription_path
+from ._working import remember_delays, subscription_path
 
 PAGE_ROWS = 1000
+ERASE_WAIT_SECONDS = 600
 DOCUMENT = {"Accept": "application/json"}
 
 Expiry = Duration | datetime | Literal["never"]
@@ -62,6 +63,16 @@ class PolicyPreview(TypedDict):
     bytes: int
     at_least: bool
     text: str
+
+
+class Erased(TypedDict):
+    """The members in `unreached` still serve the events. With `at_least`, there were more."""
+
+    events: int
+    bytes: int
+    at_least: bool
+    unreached: list[int]
+    timers: NotRequired[int]
 
 
 class NamespaceEdge(TypedDict):
@@ -242,7 +253,9 @@ class Managing:
             "rate": rate,
         }
         request = Request("PATCH", subscription_path(name), options)
-        return cast(Subscription, await self._change(request, "call again"))
+        changed = cast(Subscription, await self._change(request, "call again"))
+        remember_delays(self._cluster, name, retry_delay, retry_delay_max)
+        return changed
 
     async def reset_subscription(
         self,
@@ -320,6 +333,26 @@ class Managing:
     async def remove_token(self, name: str) -> Change:
         """Makes a token useless for good, or raises NotFound."""
         return cast(Change, await self._change(Request("DELETE", _token_path(name))))
+
+    async def erase(
+        self, namespace: str, *, before: datetime | str | None = None, now: bool = False
+    ) -> Erased:
+        """Removes the events of exactly this namespace for good, like `weir rm --namespace`.
+
+        `before`, an id or a time, keeps the later events. With `now`, it waits until the bytes have
+        left this node's files. It needs an administrator.
+        """
+        if not isinstance(namespace, str) or not namespace:
+            raise TypeError("erase needs the name of one namespace")
+        query = {"namespace": namespace, "before": time_text(before), "now": now}
+        attempts = Attempts(self._cluster, self._cluster.timeout, ERASE_WAIT_SECONDS if now else 0)
+        erased: Erased = await attempts.change(Request("DELETE", "/events", query), "call again")
+        if erased["unreached"]:
+            log.warning(
+                "the members %s still serve the erased events: call again when they are back",
+                erased["unreached"],
+            )
+        return erased
 
     async def policies(self, namespace: str | None = None) -> list[Policy]:
         """Returns all retention policies, or those that match the namespace."""

@@ -16,6 +16,7 @@ from dataclasses import dataclass, field
 
 from ._aggregates import loaded_names
 from ._cluster import Cluster
+from ._credentials import TOKEN_FAILURE
 from ._errors import (
     BadRequest,
     Conflict,
@@ -65,6 +66,11 @@ def _is_conditional(part: Part) -> bool:
     return isinstance(part, Append | Check) and part.expect not in (None, "any")
 
 
+def _may_pass(error: Exception) -> bool:
+    is_about_token = isinstance(error, WeirError) and error.type == TOKEN_FAILURE
+    return is_about_token or isinstance(error, Unavailable)
+
+
 def _is_empty(part: Part) -> bool:
     return isinstance(part, Append) and not part.events and part.expect is None
 
@@ -92,6 +98,7 @@ class Processor:
             raise ValueError("a processor needs at least one pattern")
         self._client = cluster
         without_timeout = Cluster(cluster.runtime, cluster.nodes, cluster.identity, math.inf)
+        without_timeout.is_endless = True
         self._cluster = without_timeout if idle is None else cluster
         self._position = position
         self._handle = handle
@@ -264,7 +271,7 @@ class Processor:
             except Exception as error:
                 if self._is_behind():
                     continue
-                if isinstance(error, Unavailable) and self._has_loaded and self._idle == math.inf:
+                if _may_pass(error) and self._has_loaded and self._idle == math.inf:
                     await self._cluster.runtime.sleep(RETRY_SECONDS)
                     continue
                 error.add_note(f"the processor stops before the event {event.id}")

@@ -70,12 +70,11 @@ class AsyncEvents:
         self._deadline = deadline
         follows = bool(query.get("follow"))
         timeout = deadline - time.monotonic() if follows else cluster.timeout
-        self._attempts = Attempts(cluster, max(timeout, 0.001))
-        self._silence = self._attempts.silence
+        is_endless = follows and deadline == math.inf
+        self._attempts = Attempts(cluster, max(timeout, 0.001), is_patient=is_endless)
+        self._heartbeat = max(self._attempts.silence / 2, 0.1) if follows else 0
         if follows:  # heartbeats tell a quiet node from a dead one
-            heartbeat = max(self._silence / 2, 0.1)
-            self._query["heartbeat"] = duration_text(heartbeat)
-            self._silence += heartbeat
+            self._query["heartbeat"] = duration_text(self._heartbeat)
         self._exchange: Exchange | None = None
         self._partial: list[bytes] = []
         self._lines: deque[dict[str, Any]] = deque()
@@ -207,7 +206,7 @@ class AsyncEvents:
             await self._connect()
             return True
         exchange = self._exchange
-        exchange.seconds = max(min(self._silence, left), 0.001)
+        exchange.seconds = max(min(self._attempts.silence + self._heartbeat, left), 0.001)
         try:
             await self._receive(exchange)
         except (OSError, WeirError) as error:

@@ -6,6 +6,7 @@ instead of suspending, so `run` can complete them without an event loop.
 
 import asyncio
 import contextlib
+import contextvars
 import ipaddress
 import itertools
 import select
@@ -14,6 +15,7 @@ import ssl
 import threading
 import time
 from collections.abc import Callable, Coroutine
+from math import inf
 from typing import Any, Protocol, TypeVar
 
 T = TypeVar("T")
@@ -21,6 +23,7 @@ Action = Callable[[], Coroutine[Any, Any, None]]
 Address = tuple[str, int]
 
 PIECE_BYTES = 256 * 1024
+SEND_BYTES = 64 * 1024  # each of these pieces counts as progress
 NEXT_ADDRESS_SECONDS = 0.25  # as RFC 8305 recommends
 SOCKET_SECONDS_MAX = 2e6  # a longer timeout overflows, so it counts as no limit
 
@@ -41,11 +44,30 @@ class Connection(Protocol):
         ...
 
 
+class Waker(Protocol):
+    """A signal that is given once, from any thread."""
+
+    async def wait(self, seconds: float) -> None:
+        ...
+
+    def wake(self) -> None:
+        ...
+
+    def is_dead(self) -> bool:
+        """Whether the event loop of its waiter is closed."""
+
+
 class Runtime(Protocol):
     async def connect(
-        self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float
+        self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float, most: float = inf
     ) -> Connection:
+        """Each step may take `seconds`, but the handshake of TCP at most `most`."""
+
+    def waker(self) -> Waker:
         ...
+
+    def spawn(self, action: Action, ended: Callable[[], object]) -> None:
+        """Runs the action once in the background, and calls `ended` however it ends."""
 
     async def sleep(self, seconds: float) -> None:
         ...
@@ -76,6 +98,29 @@ def _is_readable(descriptor: int) -> bool:
     return bool(poll.poll(0))
 
 
+def _tune(tcp: socket.socket) -> None:
+    tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+    # Otherwise the system takes megabytes at once, and a slow upload looks like a silent node.
+    with contextlib.suppress(AttributeError, OSError):
+        tcp.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, SEND_BYTES)
+
+
+class _BlockingWaker:
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._lock.acquire()
+
+    async def wait(self, seconds: float) -> None:
+        self._lock.acquire(timeout=seconds)
+
+    def wake(self) -> None:
+        with contextlib.suppress(RuntimeError):  # another thread was faster
+            self._lock.release()
+
+    def is_dead(self) -> bool:
+        return False
+
+
 class _BlockingConnection:
     def __init__(self, connected: socket.socket) -> None:
         self._socket = connected
@@ -85,8 +130,8 @@ class _BlockingConnection:
 
     async def send(self, data: bytes, seconds: float) -> None:
         self._set_timeout(seconds)
-        for offset in range(0, len(data), PIECE_BYTES):
-            self._socket.sendall(data[offset : offset + PIECE_BYTES])
+        for offset in range(0, len(data), SEND_BYTES):
+            self._socket.sendall(data[offset : offset + SEND_BYTES])
 
     async def receive(self, seconds: float) -> bytes:
         self._set_timeout(seconds)
@@ -103,13 +148,30 @@ class _BlockingConnection:
 
 class BlockingRuntime:
     async def connect(
-        self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float
+        self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float, most: float = inf
     ) -> Connection:
-        connected = socket.create_connection((host, port), seconds)
-        connected.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        connected = socket.create_connection((host, port), min(seconds, most))
+        _tune(connected)
         if tls:
+            connected.settimeout(seconds)
             connected = tls.wrap_socket(connected, server_hostname=host)
         return _BlockingConnection(connected)
+
+    def waker(self) -> Waker:
+        return _BlockingWaker()
+
+    def spawn(self, action: Action, ended: Callable[[], object]) -> None:
+        def once() -> None:
+            try:
+                run(action())
+            finally:
+                ended()
+
+        context = contextvars.copy_context()
+        try:
+            threading.Thread(target=context.run, args=(once,), name="weir", daemon=True).start()
+        except RuntimeError:  # the system has no further thread, or Python is ending
+            once()
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
@@ -128,16 +190,35 @@ class BlockingRuntime:
         return stopped.set
 
 
+class _AsyncioWaker:
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._event = asyncio.Event()
+
+    async def wait(self, seconds: float) -> None:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(seconds):
+                await self._event.wait()
+
+    def wake(self) -> None:
+        with contextlib.suppress(RuntimeError):  # the loop is closed
+            self._loop.call_soon_threadsafe(self._event.set)
+
+    def is_dead(self) -> bool:
+        return self._loop.is_closed()
+
+
 class _AsyncioConnection:
     def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self._reader, self._writer = reader, writer
         self._loop = asyncio.get_running_loop()
+        writer.transport.set_write_buffer_limits(SEND_BYTES)
 
     async def send(self, data: bytes, seconds: float) -> None:
-        for offset in range(0, len(data), PIECE_BYTES):
+        for offset in range(0, len(data), SEND_BYTES):
             if self._writer.is_closing():  # uvloop's write would raise RuntimeError
                 raise ConnectionResetError("the connection is closed")
-            self._writer.write(data[offset : offset + PIECE_BYTES])
+            self._writer.write(data[offset : offset + SEND_BYTES])
             async with asyncio.timeout(seconds):
                 await self._writer.drain()
 
@@ -200,25 +281,54 @@ async def _connect_to_any(
                     raise  # another address's error must not hide an untrusted certificate
                 except OSError as error:
                     errors.append(error)
-        raise errors[0] if len(errors) == 1 else OSError(", ".join(map(str, errors)))
+        is_one_cause = len(errors) == 1 or all(isinstance(each, TimeoutError) for each in errors)
+        raise errors[0] if is_one_cause else OSError(", ".join(map(str, errors)))
     finally:
         for attempt in attempts:
             attempt.cancel()
             attempt.add_done_callback(_discard)
 
 
+async def _connect_tcp(address: Address, seconds: float) -> socket.socket:
+    tcp = socket.socket(socket.AF_INET6 if ":" in address[0] else socket.AF_INET)
+    try:
+        tcp.setblocking(False)
+        _tune(tcp)
+        async with asyncio.timeout(seconds):
+            await asyncio.get_running_loop().sock_connect(tcp, address)
+    except BaseException:
+        tcp.close()
+        raise
+    return tcp
+
+
 class AsyncioRuntime:
+    def __init__(self) -> None:
+        self._tasks: set[asyncio.Task[None]] = set()  # a loop refers to its tasks only weakly
+
     async def connect(
-        self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float
+        self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float, most: float = inf
     ) -> Connection:
         async def attempt(address: Address) -> Connection:
-            streams = await asyncio.open_connection(
-                *address, ssl=tls, server_hostname=host if tls else None, limit=PIECE_BYTES
-            )
+            tcp = await _connect_tcp(address, min(seconds, most))
+            async with asyncio.timeout(seconds):
+                streams = await asyncio.open_connection(
+                    sock=tcp, ssl=tls, server_hostname=host if tls else None, limit=PIECE_BYTES
+                )
             return _AsyncioConnection(*streams)
 
         async with asyncio.timeout(seconds):
-            return await _connect_to_any(await _resolve(host, port), attempt)
+            addresses = await _resolve(host, port)
+        return await _connect_to_any(addresses, attempt)
+
+    def waker(self) -> Waker:
+        return _AsyncioWaker()
+
+    def spawn(self, action: Action, ended: Callable[[], object]) -> None:
+        task = asyncio.create_task(action())
+        self._tasks.add(task)
+        task.add_done_callback(self._tasks.discard)
+        task.add_done_callback(lambda _: ended())
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

@@ -11,7 +11,8 @@ from typing import Any
 from urllib.parse import quote
 
 from ._cluster import Attempts, Cluster, log
-from ._errors import Denied, LeaseLost, WeirError, old_nodes_explained
+from ._credentials import TOKEN_FAILURE
+from ._errors import Denied, LeaseLost, Unavailable, WeirError, old_nodes_explained
 from ._events import (
     Attributes,
     Duration,
@@ -63,6 +64,17 @@ class Backoff:
     def seconds_after(self, attempt: int) -> float:
         doubled = math.ldexp(self._first, min(attempt - 1, 64))
         return max(self._first, min(doubled, self._most)) * random.uniform(1, 1 + JITTER)
+
+
+def remember_delays(
+    cluster: Cluster, name: str, first: Duration | None, most: Duration | None
+) -> None:
+    """Keeps the delays for this client's workers, in case the subscription has none."""
+    known = cluster.retry_delays.pop(name, (0, None))
+    seconds = known[0] if first is None else min(seconds_of(first), DELAY_SECONDS_MAX)
+    longest = known[1] if most is None else min(seconds_of(most), DELAY_SECONDS_MAX)
+    if seconds or longest is not None:
+        cluster.retry_delays[name] = seconds, longest
 
 
 class LeasedEvent(Event):
@@ -195,39 +207,59 @@ class Worker:
     async def _tell(self, verb: str, **options: object) -> None:
         # If this fails, the leases end by themselves. That includes nodes up to 0.3.0, which have
         # no `return`; a nack in its place could park the jobs.
-        with contextlib.suppress(WeirError):
-            await self.cluster.call(self._request(verb, **options), CLOSE_SECONDS)
+        try:
+            await self._send(verb, CLOSE_SECONDS, **options)
+        except LeaseLost:
+            pass
+        except WeirError as error:
+            log.warning("the jobs of %s come again when their leases end: %s", self.name, error)
 
     def delay_after(self, attempt: int) -> float | None:
         """Returns the seconds until a failed job comes again, or None to let the node decide."""
-        if self._backoff.is_default and self._subscription_has_backoff:
+        if not self._backoff.is_default:
+            return self._backoff.seconds_after(attempt)
+        if self._subscription_has_backoff:
             return None
-        return self._backoff.seconds_after(attempt)
+        first, most = self.cluster.retry_delays.get(self.name, (0, None))
+        return Backoff(first or None, most).seconds_after(attempt)
 
     def _delay(self) -> str | None:
         return duration_text(self.delay_after(self._attempt))
 
     async def settle(self, verb: str, leases: Sequence[str | None], **options: object) -> None:
         try:
-            await self.cluster.call(self._request(verb, leases=leases, **options))
+            await self._send(verb, self.cluster.timeout, leases=leases, **options)
         except LeaseLost:
             if verb == "ack":  # a failed job may come again, and then fails again
                 raise
+        except Unavailable as error:
+            if error.type != TOKEN_FAILURE:
+                raise
+            lost = LeaseLost(f"the job comes again when its lease ends: {error}", type=error.type)
+            lost.leases = list(filter(None, leases))
+            log.warning("%s: %s", self.name, lost)
+            if verb == "ack":
+                raise lost from error
         finally:
             self._held.difference_update(leases)
 
+    async def _send(self, verb: str, seconds: float, **options: object) -> None:
+        await Attempts(self.cluster, seconds, is_patient=True).call(self._request(verb, **options))
+
     def _request(self, verb: str, **options: object) -> Request:
         body = to_json({name: value for name, value in options.items() if value is not None})
-        return Request("POST", f"{subscription_path(self.name)}/{verb}", body=body.encode())
+        path = f"{subscription_path(self.name)}/{verb}"
+        return Request("POST", path, body=body.encode(), is_for_worker=True)
 
     async def _poll(self, wait: float) -> Any:
         # A repeat with the same `request` returns the same jobs, if the answer was lost.
         request = self._request(
             "next", limit=self._batch, wait=duration_text(wait), request=uuid.uuid4().hex
         )
-        timeout = math.inf if self._idle is None else self.cluster.timeout
+        is_endless = self._idle is None
+        timeout = math.inf if is_endless else self.cluster.timeout
         try:
-            return await Attempts(self.cluster, timeout, wait).call(request)
+            return await Attempts(self.cluster, timeout, wait, is_patient=is_endless).call(request)
         except Denied as error:
             may_be_cut = wait > 0 and error.status == 403
             if not (may_be_cut and self.cluster.credentials.may_have_expired(error)):
@@ -258,7 +290,7 @@ class Worker:
         if not (leases := list(self._held)):
             return
         try:
-            await self.cluster.call(self._request("extend", leases=leases), self._ack_wait / 2)
+            await self._send("extend", self._ack_wait / 2, leases=leases)
         except LeaseLost as lost:  # the node has extended the other leases
             self._held.difference_update(lost.leases)
         except WeirError as error:

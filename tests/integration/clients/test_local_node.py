@@ -69,6 +69,20 @@ await Promise.all([node.stop(), node.stop()]);
 
 
 @test
+def a_node_runs_during_an_async_block(folder: str) -> None:
+    finish(python(folder, """
+import asyncio
+async def main():
+    async with weir.local_node() as node:
+        assert (await node.get((await node.produce("/a", "a")).id)).text == "a"
+    with check.assertRaises(ProcessLookupError):
+        os.kill(node.pid, 0)
+asyncio.run(main())
+"""))
+    expect_equal(os.listdir(folder), [], "the files left")
+
+
+@test
 def a_directory_keeps_its_events_and_its_token(folder: str) -> None:
     token = "weir_" + "A" * 43
     finish(javascript(folder, f"""

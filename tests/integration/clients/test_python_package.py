@@ -28,6 +28,7 @@ from datetime import datetime, timedelta, timezone
 from unittest import mock
 
 from harness.certificates import Authority
+from harness.http_front import HttpFront
 from harness.weir_test import (
     BUILD,
     ENVIRONMENT,
@@ -626,6 +627,50 @@ def a_call_gives_up_only_when_each_of_its_nodes_is_hopeless(_):
     with mock.patch("weir._cluster.log"):
         for error in (weir._identity.WrongCluster("foreign"), ssl.SSLCertVerificationError()):
             expect(asyncio.run(fail_in_turn(error)), "the call goes on", error)
+
+
+@test
+def a_single_produce_takes_a_type_or_a_new_event(folder: str) -> None:
+    client = weir.Weir(url_of(Server(folder)))
+    client.subscribe("paid", "/a", attributes={"type": "paid"})
+    first = client.produce("/a", 1, type="placed", attributes={"a": 1})
+    new = weir.NewEvent(2, "/b", {"a": 2}, first.id, "sent")
+    client.produce("/a", new, attributes={"a": 1, "b": 1}, type="other")
+    client.produce("/a", weir.NewEvent(3), type="paid")
+    found = [(e.namespace, e.json(), e.attributes, e.parent) for e in client.consume("/*")]
+    expect_equal(found[0], ("/a", 1, {"a": "1", "type": "placed"}, None))
+    expect_equal(found[1], ("/b", 2, {"a": "2", "b": "1", "type": "sent"}, first.id))
+    expect_equal(next(client.work("paid")).text, "3", "the first job")
+
+
+@test
+def a_place_in_the_pool_comes_back_after_a_timeout_or_a_cancellation(folder: str) -> None:
+    async def check(front: HttpFront) -> None:
+        client = weir.AsyncWeir(url_of(front), timeout=2 * SLOWNESS, max_connections=1)
+        with client._cluster.current.pool.queue():
+            waiters = [asyncio.create_task(client.produce("/a", "no")) for _ in range(3)]
+            (error,) = await asyncio.gather(client.produce("/a", "no"), return_exceptions=True)
+            await asyncio.gather(*waiters, return_exceptions=True)
+            waiters = [asyncio.create_task(client.produce("/a", "no")) for _ in range(3)]
+            await asyncio.sleep(0)
+        for waiter in waiters:  # the first has just got the place
+            waiter.cancel()
+        expect(isinstance(error, weir.Unavailable) and "max_connections" in str(error), str(error))
+        await client.produce("/a", "yes")
+        async for event in client.consume("/a"):
+            await client.produce("/b", event.text)
+
+    with HttpFront(Server(folder)) as front:
+        asyncio.run(check(front))
+        expect_equal(len(front.produces()), 2, "requests")
+
+
+@test
+def a_large_request_leaves_a_frozen_node_in_time(folder: str) -> None:
+    node = Server(folder)
+    with socket.create_server(("127.0.0.1", 0)) as frozen:
+        urls = f"http://127.0.0.1:{frozen.getsockname()[1]}", url_of(node)
+        weir.Weir(*urls, timeout=4 * SLOWNESS).produce("/a", bytes(1_000_000), key="k")
 
 
 main()

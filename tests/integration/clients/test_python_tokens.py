@@ -2,6 +2,7 @@
 """The Python package asks its token function for a new token when a node refuses the old one."""
 
 import asyncio
+import importlib.util
 import os
 import sys
 from collections.abc import Callable
@@ -130,6 +131,39 @@ def a_bad_token_or_function_fails_only_the_current_call(folder: str) -> None:
     expect_equal(list(client.consume("/a")), [])
     stuck = weir.AsyncWeir(issuer.url, token=asyncio.Future, timeout=0.05)
     expect_equal(type(error_of(lambda: asyncio.run(stuck.produce("/a"))).__cause__), TimeoutError)
+
+
+@test
+def a_worker_goes_on_after_an_ack_without_a_token(folder: str) -> None:
+    issuer = Issuer(folder)
+    issuer.admin.subscribe("mail", "/mail", ack_wait=3600)
+    issuer.admin.produce_batch("/mail", ["1", "2"])
+    function = mock.Mock(side_effect=issuer)
+    jobs = weir.Weir(issuer.url, token=function, timeout=2).work("mail")
+    job = next(jobs)
+    issuer.revoke()
+    function.side_effect = OSError
+    expect_equal(type(error_of(job.ack)), weir.LeaseLost)
+    expect(function.call_count > 2, "the function was not called again")
+    function.side_effect = issuer
+    expect_equal(next(jobs).text, "2")
+
+
+@test
+def tokens_are_signed_alike_with_and_without_cryptography(_: str) -> None:
+    def derive() -> str:
+        weir._deriving.signing_key.cache_clear()
+        return weir.derive_token("weir_" + "A" * 43, read="/a")
+
+    with mock.patch("time.time_ns", return_value=10**18), mock.patch("weir._deriving.log") as log:
+        weir._deriving._warn_of_own_signatures.cache_clear()
+        first = derive()
+        expect_equal(log.warning.called, not importlib.util.find_spec("cryptography"), "warned")
+        weir._deriving._warn_of_own_signatures.cache_clear()
+        log.reset_mock()
+        with mock.patch("importlib.import_module", side_effect=ImportError):
+            expect_equal([derive(), derive()], [first] * 2, "tokens")
+        expect_equal(log.warning.call_count, 1, "warnings")
 
 
 if __name__ == "__main__":

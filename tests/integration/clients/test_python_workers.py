@@ -18,7 +18,8 @@ PACKAGE = os.path.join(ROOT, "clients", "python")
 sys.path.insert(0, PACKAGE)
 
 import weir
-from weir._cluster import Cluster
+from weir._cluster import Attempts
+from weir._http import Request
 
 
 def start(folder, *jobs, **options):
@@ -33,8 +34,13 @@ def start(folder, *jobs, **options):
 @contextlib.contextmanager
 def changed_requests(change):
     """Passes the requests about leases through a function."""
-    call = Cluster.call
-    with mock.patch.object(Cluster, "call", lambda c, each, *rest: call(c, change(each), *rest)):
+    call = Attempts.call
+
+    def changing(attempts: Attempts, request: Request) -> object:
+        is_about_leases = request.is_for_worker and not request.path.endswith("/next")
+        return call(attempts, change(request) if is_about_leases else request)
+
+    with mock.patch.object(Attempts, "call", changing):
         yield
 
 

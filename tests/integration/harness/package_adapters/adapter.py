@@ -7,18 +7,25 @@ import asyncio
 import contextlib
 import dataclasses
 import datetime
+import functools
 import inspect
 import json
 import math
 import os
 import pathlib
+import select
+import signal
 import ssl
 import sys
+import threading
+from collections.abc import Awaitable, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
 
 sys.path.insert(0, str(pathlib.Path(__file__).parents[4] / "clients" / "python"))
 
 import weir
 from weir._patterns import matches
+from weir._runtime import run
 
 
 def say(**line):
@@ -43,10 +50,57 @@ def time_of(text):
     return text and datetime.datetime.fromisoformat(text)
 
 
-async def produce(client, namespace, data=None, hex=None, at=None, **options):
+class Cancelled(BaseException):
+    pass
+
+
+def cancel(*_: object) -> None:
+    raise Cancelled
+
+
+async def limited(client: object, seconds: float | None, call: Callable[[], object]) -> object:
+    """Raises Cancelled or TimeoutError after that time."""
+    if isinstance(client, weir.AsyncWeir):
+        async with asyncio.timeout(seconds):
+            return await result(call())
+    if seconds is None:
+        return call()
+    signal.signal(signal.SIGALRM, cancel)
+    signal.setitimer(signal.ITIMER_REAL, seconds)
+    try:
+        return call()
+    finally:
+        signal.setitimer(signal.ITIMER_REAL, 0)
+
+
+async def produce(client, namespace, data=None, hex=None, at=None, cancel_after=None, **options):
     data = data if hex is None else bytes.fromhex(hex)
-    produced = await result(client.produce(namespace, data, at=time_of(at), **options))
-    return dataclasses.asdict(produced)
+    call = functools.partial(client.produce, namespace, data, at=time_of(at), **options)
+    try:
+        return dataclasses.asdict(await limited(client, cancel_after, call))
+    except (Cancelled, TimeoutError):
+        return {"cancelled": True}
+
+
+async def produce_many(client: object, callers: list[list[dict]]) -> list[list[dict]]:
+    async def one(event: dict) -> dict:
+        try:
+            produced = await produce(client, **event)
+        except weir.WeirError as error:
+            return {"error": type(error).__name__, "detail": str(error)}
+        return produced if "cancelled" in produced else {"id": produced["id"]}
+
+    async def caller(events: list[dict]) -> list[dict]:
+        return [await one(event) for event in events]
+
+    if isinstance(client, weir.AsyncWeir):
+        tasks = [asyncio.create_task(caller(events)) for events in callers]
+        say(item={"started": True})
+        return await asyncio.gather(*tasks)
+    with ThreadPoolExecutor(len(callers)) as pool:
+        results = pool.map(run, map(caller, callers))
+        say(item={"started": True})
+        return list(results)
 
 
 async def produce_batch(client, namespace, data=None, hex=None, **options):
@@ -303,11 +357,54 @@ def place_of(error):
     return {name: getattr(error, name, None) for name in ("part", "namespace", "version")}
 
 
+class TokenFile:
+    """The token function. The texts `fail` and `hang` make it do that."""
+
+    def __init__(self, path: str) -> None:
+        self.path = pathlib.Path(path)
+        self.running = threading.Lock()
+
+    @contextlib.contextmanager
+    def invocation(self) -> Iterator[bool]:
+        """Gives whether it hangs."""
+        if not self.running.acquire(blocking=False):
+            print("invocations overlap", file=sys.stderr, flush=True)
+            os._exit(1)
+        try:
+            if hangs := self.read() == "hang":
+                print("token function hangs\n", end="", file=sys.stderr, flush=True)
+            yield hangs
+        finally:
+            self.running.release()
+
+    def read(self) -> str:
+        if (text := self.path.read_text().strip()) == "fail":
+            raise OSError("no token")
+        return text
+
+    def blocking(self) -> str:
+        with self.invocation():
+            while (text := self.read()) == "hang":
+                select.select([], [], [], 0.02)
+            return text
+
+    async def suspending(self) -> str:
+        with self.invocation() as hangs:
+            return await asyncio.Future() if hangs else self.read()
+
+
+def token_of(kind: str) -> str | Callable[[], str | Awaitable[str]] | None:
+    if path := os.environ.get("ADAPTER_TOKEN_FILE"):
+        return TokenFile(path).blocking if kind == "blocking" else TokenFile(path).suspending
+    return os.environ.get("WEIR_TOKEN")
+
+
 async def main(kind, *urls):
-    token_file, ca = os.environ.get("ADAPTER_TOKEN_FILE"), os.environ.get("ADAPTER_CA")
+    ca = os.environ.get("ADAPTER_CA")
     client = (weir.Weir if kind == "blocking" else weir.AsyncWeir)(
         *urls,
-        token=pathlib.Path(token_file).read_text if token_file else os.environ.get("WEIR_TOKEN"),
+        token=token_of(kind),
+        max_connections=int(os.environ.get("ADAPTER_MAX_CONNECTIONS", "32")),
         tls=ca and ssl.create_default_context(cafile=ca),
         timeout=float(os.environ["ADAPTER_TIMEOUT"]),
         cluster=os.environ.get("ADAPTER_CLUSTER"),

@@ -1,0 +1,53 @@
+"""Creates a subscription, and brings the settings of an existing one up to date."""
+
+import contextlib
+from typing import Any
+
+from ._cluster import Cluster
+from ._errors import Conflict, NotFound
+from ._events import to_json
+from ._http import Request
+from ._working import subscription_path
+
+COUNTS = ("attempts", "concurrency")
+SETTINGS = (*COUNTS, "ack_wait", "retry_delay", "retry_delay_max")
+ADVICE = "to change attempts, ack wait, concurrency or retry delays, pass update=True"
+
+
+def _settings_of(row: dict[str, Any]) -> dict[str, object]:
+    """Returns the settings of a subscription, as a request spells them."""
+    return {key: row[key] if key in COUNTS else f"{row.get(key + '_ms')}ms" for key in SETTINGS}
+
+
+async def subscribe(
+    cluster: Cluster, name: str, query: dict[str, Any], options: dict[str, object], update: bool
+) -> dict[str, Any]:
+    """Returns the subscription's description."""
+    path = subscription_path(name)
+
+    async def send(method: str, parameters: dict[str, Any], body: object) -> dict[str, Any]:
+        return dict(await cluster.call(Request(method, path, parameters, to_json(body).encode())))
+
+    if update and options.get("dry_run"):
+        raise ValueError("update would change the subscription, so it excludes dry_run")
+    row = None
+    while row is None:
+        try:
+            row = await send("PUT", query, options)
+        except Conflict as error:
+            if error.type != "exists":
+                raise
+            if not update:
+                raise Conflict(f"{error.detail}; {ADVICE}", error.status, error.type) from None
+            with contextlib.suppress(NotFound):  # it was deleted meanwhile
+                present = _settings_of(await cluster.call(Request("GET", path)))
+                # With its own settings, only the options that cannot be changed still conflict.
+                kept = {key: present[key] for key in (*COUNTS, "ack_wait")}
+                fixed = {key: value for key, value in options.items() if key not in SETTINGS}
+                row = await send("PUT", query, fixed | kept)
+    if not update:
+        return row
+    # A PUT compares neither changed settings, nor delays if one side has none.
+    present = _settings_of(row)
+    changes = {key: options[key] for key, now in present.items() if options.get(key, now) != now}
+    return await send("PATCH", {}, changes) if changes else row
