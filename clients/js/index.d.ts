@@ -17,13 +17,16 @@ export interface Abortable {
 export interface WeirOptions {
   /**
    * A function is called at the first request, and again when a node refuses its token. If it fails
-   * or takes longer than `timeout`, the call throws a WeirError with that `cause`.
+   * or takes longer than `timeout`, the call throws a WeirError with that `cause`. Calls that try
+   * for ever log that, and call it again, even if its last promise is still pending.
    */
   token?: string | (() => string | PromiseLike<string>);
   /** The time for which a call tries the nodes. Default: 30,000. */
   timeout?: number;
   /** The uuid of the only cluster whose nodes it uses. Default: that of the first answer. */
   cluster?: string;
+  /** The most calls under way at one node, besides tails and workers. Default: 32. */
+  maxConnections?: number;
   /** Called before each new attempt, with the failure and the node's URL. */
   onRetry?: (error: WeirError, url: string) => void;
 }
@@ -243,6 +246,8 @@ export interface SubscribeOptions extends SubscriptionSettings, Selection, Abort
   order?: "arrival" | "stable";
   /** Events with the same key go to one worker at a time, such as "namespace". */
   groupKey?: string;
+  /** Changes the given settings if the subscription exists. Other differences still conflict. */
+  update?: boolean;
 }
 
 /** The options of a subscription that can be changed in place. */
@@ -267,6 +272,23 @@ export interface SubscriptionChange extends SubscriptionSettings, Abortable {
   paused?: boolean;
   /** Limits the deliveries to all workers together, such as "100/1s". "none" removes the limit. */
   rate?: string;
+}
+
+export interface EraseOptions extends Abortable {
+  /** An id or a time. Later events stay. */
+  before?: string | Date;
+  /** Waits until the bytes have left the node's files. */
+  now?: boolean;
+}
+
+export interface Erased {
+  events: number;
+  bytes: number;
+  /** There were more than these. */
+  atLeast: boolean;
+  timers?: number;
+  /** These members still serve the events. */
+  unreached: number[];
 }
 
 export interface WorkOptions {
@@ -705,6 +727,8 @@ export class Weir {
   previewPolicy(pattern: string, options: PolicyOptions): Promise<PolicyPreview>;
   /** Deletes the policy of exactly this pattern. Throws NotFound. */
   deletePolicy(pattern: string, options?: Abortable): Promise<Change>;
+  /** Removes the events of exactly this namespace for good. It needs an administrator. */
+  erase(namespace: string, options?: EraseOptions): Promise<Erased>;
 
   /** Stores the content unless it is there, and resolves to its name, "sha256-...". */
   putBlob(content: BlobContent, options?: BlobOptions & { type?: string }): Promise<string>;

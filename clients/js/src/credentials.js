@@ -4,6 +4,10 @@
 import { Denied, WeirError } from "./errors.js";
 import { checkText } from "./options.js";
 
+/** The type of the errors about the token function. */
+export const TOKEN_FAILURE = "token_function";
+const PATIENCE_TIMEOUTS_MAX = 8;
+
 /** @param {string} token */
 function trimmed(token) {
   if (/[^ -~]/.test(token.trim())) {
@@ -12,39 +16,47 @@ function trimmed(token) {
   return token.trim();
 }
 
-/**
- * @param {() => string | PromiseLike<string>} source @param {number} timeout
- * @returns {Promise<string>}
- */
-async function fetchToken(source, timeout) {
-  let timer;
-  const late = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`no token for ${timeout} ms`)), timeout);
-  });
+/** @param {unknown} cause Its message may contain secrets. */
+const failure = (cause) => new WeirError("the token function has failed: see this error's cause",
+  { cause, type: TOKEN_FAILURE });
+
+/** @param {() => string | PromiseLike<string>} source */
+async function fetchToken(source) {
   try {
-    const token = await Promise.race([source(), late]);
+    const token = await source();
     checkText(token?.trim?.(), "the result of the token function");
     return trimmed(token);
-  } catch (cause) { // its message may contain secrets
-    throw new WeirError("the token function has failed: see this error's cause", { cause });
-  } finally {
-    clearTimeout(timer);
+  } catch (cause) {
+    throw failure(cause);
   }
 }
 
-/** @template T @param {Promise<T>} shared @param {AbortSignal} [signal] @returns {Promise<T>} */
-const unlessAborted = (shared, signal) => new Promise((resolve, reject) => {
-  const abort = () => reject(signal?.reason);
-  signal?.throwIfAborted();
-  signal?.addEventListener("abort", abort);
-  shared.then(resolve, reject).finally(() => signal?.removeEventListener("abort", abort));
-});
+/**
+ * @param {Promise<string>} token @param {number} ms @param {AbortSignal} [signal]
+ * @returns {Promise<string>}
+ */
+function within(token, ms, signal) {
+  let end = () => {};
+  return new Promise((resolve, reject) => {
+    signal?.throwIfAborted();
+    const abort = () => reject(signal?.reason);
+    const timer = setTimeout(() => reject(failure(new Error(`no token for ${ms} ms`))), ms);
+    signal?.addEventListener("abort", abort);
+    end = () => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", abort);
+    };
+    token.then(resolve, reject);
+  }).finally(() => end());
+}
 
 export class Credentials {
   #source;
   #timeout;
   /** @type {Promise<string> | undefined} The function's result, until a node refuses it. */
   #latest;
+  #patience = 0;
+  #abandonAt = Infinity;
 
   /** @param {import("../index.js").WeirOptions["token"]} token @param {number} timeout */
   constructor(token, timeout) {
@@ -78,9 +90,9 @@ export class Credentials {
     }
     const denials = new Set();
     while (true) {
-      const latest = this.#latest ?? this.#renew(source);
+      const latest = this.#current(source);
       try {
-        return await send(await unlessAborted(latest, signal));
+        return await send(await within(latest, this.#timeout, signal));
       } catch (error) {
         if (!this.mayHaveExpired(error)) {
           throw error;
@@ -96,12 +108,36 @@ export class Credentials {
     }
   }
 
-  /** @param {() => string | PromiseLike<string>} source */
-  #renew(source) {
-    this.#latest = fetchToken(source, this.#timeout);
-    this.#latest.catch(() => {
-      this.#latest = undefined;
-    });
-    return this.#latest;
+  /**
+   * Resolves when there is a token.
+   * @param {AbortSignal} [signal]
+   */
+  prepare(signal) {
+    return this.use(async () => {}, signal);
+  }
+
+  /**
+   * Returns the function's latest result. A promise cannot be cancelled, so one that takes too long
+   * is abandoned, and the next one gets twice the time.
+   * @param {() => string | PromiseLike<string>} source
+   */
+  #current(source) {
+    const isOverdue = performance.now() >= this.#abandonAt;
+    if (this.#latest && !isOverdue) {
+      return this.#latest;
+    }
+    const doubled = Math.min(2 * this.#patience, PATIENCE_TIMEOUTS_MAX * this.#timeout);
+    this.#patience = isOverdue ? doubled : this.#timeout;
+    this.#abandonAt = performance.now() + this.#patience * 0.99; // timers may be early
+    const latest = fetchToken(source);
+    const settle = (/** @type {Promise<string> | undefined} */ kept) => {
+      if (this.#latest === latest) {
+        this.#latest = kept;
+        this.#abandonAt = Infinity;
+      }
+    };
+    latest.then(() => settle(latest), () => settle(undefined));
+    this.#latest = latest;
+    return latest;
   }
 }

@@ -161,6 +161,13 @@ const RELEASED_TEXTS = [
 // Their refusals of timers, and of the newer options of queues.
 const TOO_OLD = /unknown (parameter '(delay|at|attr-any|paused|rate)'|key "(delay|at|cancel)")/;
 
+/**
+ * Returns true if the connection ended during the handshake of TLS. Node.js has no code for that.
+ * @param {any} cause
+ */
+export const isCutHandshake = (cause) =>
+  /before secure TLS connection was established/.test(cause?.message);
+
 /** @param {string} cause @param {object} details */
 const tooOld = (cause, details) =>
   new WeirError(`this node is too old for this call (${cause}): upgrade weir on all nodes`,

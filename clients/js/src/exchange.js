@@ -9,6 +9,12 @@ import { Unavailable, errorOfAnswer } from "./errors.js";
  */
 export const isBadCertificate = (cause) => /CERT|LEAF_SIGNATURE|INVALID_CA/.test(cause?.code);
 
+/**
+ * Returns true if an exchange has failed because its patience ran out.
+ * @param {any} error
+ */
+export const isSilence = (error) => error.cause?.name === "AbortError";
+
 export class Exchange {
   controller = new AbortController();
   decoder = new TextDecoder();
@@ -19,6 +25,8 @@ export class Exchange {
   cluster = null;
   /** The header Weir-Last-Id of the answer. */
   lastId = "";
+  /** Called whenever a part of the answer arrives. */
+  onAnswer = () => {};
   abort = () => this.controller.abort();
 
   /** @param {string} url @param {number} patience @param {AbortSignal} [signal] */
@@ -34,7 +42,9 @@ export class Exchange {
   async wait(step) {
     const timer = setTimeout(this.abort, this.patience);
     try {
-      return await step;
+      const result = await step;
+      this.onAnswer();
+      return result;
     } catch (/** @type {any} */ error) {
       this.signal?.throwIfAborted();
       const cause = error.cause?.errors?.[0] ?? error.cause ?? error;
@@ -64,7 +74,14 @@ export class Exchange {
     this.isComplete = false;
     this.body = response.body?.getReader();
     if (!response.ok) {
-      throw errorOfAnswer(this.url, response.status, await this.readAll());
+      const error = errorOfAnswer(this.url, response.status, await this.readAll());
+      if (response.status === 429) {
+        const retryAfter = 1000 * Number(response.headers.get("Retry-After")) || 0;
+        const message = `${this.url} answered 429, too many requests`;
+        const refusal = new Unavailable(message, { status: 429, cause: error });
+        throw Object.assign(refusal, { retryAfter });
+      }
+      throw error;
     }
     return response.status;
   }

@@ -12,7 +12,7 @@
 // page of another origin first tries that header on /status, where a refusal does no harm.
 
 import { Unavailable } from "./errors.js";
-import { Exchange } from "./exchange.js";
+import { Exchange, isSilence } from "./exchange.js";
 
 const HEADER = "If-Weir-Cluster";
 const LAST_ID = "Weir-Last-Id";
@@ -167,8 +167,9 @@ export class Identity {
    */
   async #askStatus({ url, patience, signal }, init) {
     const waiter = new Exchange(url, patience, signal);
+    const sharedPatience = Math.max(this.#patience, Math.min(patience, 3 * this.#patience));
     const shared = this.#pending.get(url) ??
-      fetchStatus(new Exchange(url, this.#patience), init).finally(() => this.#pending.delete(url));
+      fetchStatus(new Exchange(url, sharedPatience), init).finally(() => this.#pending.delete(url));
     this.#pending.set(url, shared);
     /** @type {Status} */
     const status = await waiter.wait(new Promise((resolve, reject) => {
@@ -177,8 +178,7 @@ export class Identity {
     })).catch((failure) => ({ failure })).finally(() => waiter.close());
     signal?.throwIfAborted();
     // A proxy need not let a page read this path. Only silence shows that the node has failed.
-    const isSilent = /** @type {any} */ (status.failure?.cause)?.name === "AbortError";
-    if (status.failure && (isSilent || !this.#crossOriginNodes.has(url))) {
+    if (status.failure && (isSilence(status.failure) || !this.#crossOriginNodes.has(url))) {
       throw Object.assign(status.failure, { isUnsent: true });
     }
     return status;

@@ -5,10 +5,12 @@ import {
   SETTINGS, checkOptions, checkText, duration, settingParameters, subscriptionTarget,
   withParameters,
 } from "./options.js";
+import { rememberDelays } from "./subscribe.js";
 
 /** @typedef {import("../index.js").Weir} Declared */
 
 const PAGE_ROWS = 1000;
+const ERASE_WAIT_MS = 600_000;
 const RIGHTS = "produce read consume trim monitor delegate admin url literal";
 const LIMITS = "age events bytes last doneBy keep keepAfterDone";
 const TIMES = ["expires", "timestamp", "not_before"];
@@ -123,7 +125,9 @@ export class Managing {
       (value === undefined ? undefined : String(value)));
     const parameters = { ...settingParameters(options), paused, rate };
     const target = withParameters(subscriptionTarget(name), parameters);
-    return this.#change("PATCH", target, { signal: options.signal }, "call again");
+    const changed = await this.#change("PATCH", target, { signal: options.signal }, "call again");
+    rememberDelays(this.#nodes, name, options);
+    return changed;
   }
 
   /** @type {Declared["resetSubscription"]} */
@@ -168,6 +172,25 @@ export class Managing {
     return this.#change("DELETE", tokenTarget(name), options);
   }
 
+  /** @type {Declared["erase"]} */
+  async erase(namespace, options = {}) {
+    checkOptions(options, "before now signal");
+    checkText(namespace, "the namespace");
+    const { before, now, signal } = options;
+    if ("before" in options && !(before instanceof Date)) {
+      checkText(before, "before"); // a missing value must not erase the later events too
+    }
+    const target = withParameters("/events", { namespace, before, now });
+    const call = { method: "DELETE", stores: true, remedy: "call again", signal };
+    const waiting = now ? { isHeld: true, patience: ERASE_WAIT_MS } : {};
+    const { json } = await this.#nodes.call(target, { ...call, ...waiting });
+    if (json.unreached.length > 0) {
+      this.#nodes.warnAtTimes(`the members ${json.unreached.join(", ")} still serve the erased ` +
+        "events: call again when they are back");
+    }
+    return converted(json);
+  }
+
   /** @type {Declared["policies"]} */
   async policies(namespace, options = {}) {
     checkOptions(options, "signal");
@@ -186,7 +209,7 @@ export class Managing {
     const target = withParameters(policyTarget(pattern, options), { "dry-run": true });
     // A node is silent while it counts.
     const call = { method: "PUT", patience: this.#nodes.timeout, signal: options.signal };
-    return converted((await this.#nodes.call(target, call)).json);
+    return converted((await this.#nodes.call(target, { ...call, isHeld: true })).json);
   }
 
   /** @type {Declared["deletePolicy"]} */

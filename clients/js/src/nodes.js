@@ -1,17 +1,22 @@
 // The nodes of a cluster. Requests go to one node until it fails, and then to the next.
 
 import { binaryString, bytesOfText } from "./bytes.js";
-import { Credentials } from "./credentials.js";
-import { Unavailable, UnknownOutcome, VersionConflict } from "./errors.js";
-import { Exchange, isBadCertificate } from "./exchange.js";
+import { Credentials, TOKEN_FAILURE } from "./credentials.js";
+import { Unavailable, UnknownOutcome, VersionConflict, WeirError, isCutHandshake } from "./errors.js";
+import { Exchange, isBadCertificate, isSilence } from "./exchange.js";
 import { Identity } from "./identity.js";
 import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
+import { Pool } from "./pool.js";
+import { Sharing } from "./sharing.js";
 
 const PATIENCE_MIN = 1000;
+const DOUBLED_PATIENCE_MAX = 120_000;
 const PAUSE_MAX = 1000;
+const RETRY_AFTER_MAX = 10_000;
 const PROBE_MS = 2000;
 const SEARCH_PAUSE_MS = 5000;
-const UPLOAD_BYTES_PER_MS = 200; // An upload gets the time that it needs at this speed.
+const UPLOAD_BYTES_PER_MS = 16; // An upload gets the time that it needs at this speed.
+const WARNING_PAUSE_MS = 30_000;
 const WARNINGS_REMEMBERED = 1000;
 const REFUSALS =
   ["no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow", "wrong_cluster"];
@@ -20,13 +25,19 @@ const REFUSALS =
  * @typedef {object} Call
  * @property {string} [method]
  * @property {Uint8Array | string} [body]
+ * @property {() => Uint8Array} [lateBody] Makes the body just before an optional call sends it.
  * @property {string} [type] The content type of the body.
  * @property {string} [accept]
  * @property {boolean} [stores] The request stores events, so only a key makes a retry safe.
  * @property {boolean} [onlyTrims] It `stores`, but has no events, so it cannot have a key.
  * @property {string} [remedy] It `stores` a change, not events: the advice after a lost answer.
  * @property {boolean} [isOptional] It gets one attempt, because the caller has better things to do.
+ * @property {boolean} [isHeld] The node may hold its answer back on purpose.
+ * @property {boolean} [isUnpooled] It is a tail, or a request of a worker about its jobs.
+ * @property {boolean} [isPatient] It outlasts a token function that fails, as endless calls do.
+ * @property {() => void} [onFailure] Called after each failed attempt.
  * @property {string} [key]
+ * @property {number} [deadline] Ends the attempts, if a part of the timeout has already passed.
  * @property {number} [timeout] Replaces the client's timeout.
  * @property {number} [patience] Replaces the time for which one node may be silent.
  * @property {AbortSignal} [signal]
@@ -53,10 +64,17 @@ export function pause(ms, signal) {
  * @param {any} error
  */
 function isRefusal(error) {
-  return REFUSALS.includes(error.type) || error.isUnsent ||
+  return REFUSALS.includes(error.type) || error.isUnsent || error.status === 429 ||
+    isCutHandshake(error.cause) ||
     error.cause?.code === "UND_ERR_CONNECT_TIMEOUT" ||
     ["connect", "getaddrinfo"].includes(error.cause?.syscall) || isBadCertificate(error.cause);
 }
+
+/** @param {unknown} error */
+const isInDoubt = (error) => error instanceof Unavailable && !isRefusal(error);
+
+/** @param {string} target @param {Call} call */
+const isHeld = (target, call) => call.isHeld || /[?&](wait-for|replicas)=/.test(target);
 
 /** @param {string} text */
 function baseUrl(text) {
@@ -72,17 +90,57 @@ function baseUrl(text) {
   return url.href.replace(/\/+$/, "");
 }
 
+/** @param {Call} call @param {any} error */
+function unknownOutcome({ remedy, key, onlyTrims }, error) {
+  if (remedy) {
+    const doubt = `the change may have been stored (${error.message}); ${remedy}`;
+    return new UnknownOutcome(doubt, { ...error, cause: error });
+  }
+  const advice = key ? "repeat it with this error's key" : "a key makes a retry safe";
+  const message = onlyTrims
+    ? `the trim may have had its effect, or may still have it (${error.message})`
+    : `the events may have been stored (${error.message}); ${advice}`;
+  return new UnknownOutcome(message, { ...error, cause: error, key });
+}
+
 /** The attempts of one call. */
 export class Retries {
   count = 0;
   /** @type {Set<string>} The URLs that last had an invalid certificate or another cluster. */
   hopeless = new Set();
+  /** Whether it calls a token function that has failed again. */
+  isPatient;
+  #tokenFailures = 0;
+  #factor = 1;
+  /** The failures of this round: how many were timeouts, and their longest Retry-After. */
+  #round = { silences: 0, retryAfter: 0 };
 
   /** @param {Nodes} nodes @param {number} timeout @param {AbortSignal} [signal] */
   constructor(nodes, timeout, signal) {
     this.nodes = nodes;
     this.deadline = performance.now() + timeout;
     this.signal = signal;
+    this.isPatient = timeout === Infinity;
+  }
+
+  get left() {
+    return this.deadline - performance.now();
+  }
+
+  /**
+   * Returns the time for which a node may be silent. It doubles after each round of timeouts,
+   * because the network may only be slow.
+   * @param {number} first
+   */
+  patience(first) {
+    const most = Math.min(this.nodes.timeout, this.left, DOUBLED_PATIENCE_MAX);
+    return Math.max(first, Math.min(first * this.#factor, most));
+  }
+
+  /** @param {number} rounds @param {number} least */
+  #pause(rounds, least = 0) {
+    const ms = Math.min(25 * 2 ** rounds, PAUSE_MAX, this.left) * (0.5 + Math.random() / 2);
+    return pause(Math.max(ms, Math.min(least, RETRY_AFTER_MAX, this.left), 0), this.signal);
   }
 
   /**
@@ -90,25 +148,38 @@ export class Retries {
    * @param {unknown} error @param {string} url
    */
   async after(error, url) {
+    const isAboutToken = error instanceof WeirError && error.type === TOKEN_FAILURE;
+    if (isAboutToken && this.isPatient && this.left > 0) {
+      this.nodes.warnAtTimes("the token function has failed or hangs; waiting for a token");
+      this.nodes.onRetry?.(error, url);
+      await this.#pause(++this.#tokenFailures);
+      return;
+    }
     if (!(error instanceof Unavailable)) {
       throw error;
     }
     this.nodes.leave(url);
-    const left = this.deadline - performance.now();
     // Concurrent calls move the current node too, so this call may meet one node repeatedly.
     if (isBadCertificate(error.cause) || error.type === "wrong_cluster") {
       this.hopeless.add(url);
     } else {
       this.hopeless.delete(url);
     }
-    if (left <= 0 || this.nodes.urls.every((each) => this.hopeless.has(each))) {
+    if (this.left <= 0 || this.nodes.urls.every((each) => this.hopeless.has(each))) {
       throw error;
     }
     this.nodes.onRetry?.(error, url);
+    if (error.status === 429) {
+      this.nodes.warnAtTimes(`${error.message}; trying again`);
+    }
+    const round = this.#round;
+    round.silences += Number(isSilence(error));
+    round.retryAfter = Math.max(round.retryAfter, Reflect.get(error, "retryAfter") ?? 0);
     const rounds = ++this.count / this.nodes.urls.length;
     if (Number.isInteger(rounds)) {
-      const longest = Math.min(25 * 2 ** rounds, PAUSE_MAX, left);
-      await pause(longest * (0.5 + Math.random() / 2), this.signal);
+      this.#factor *= round.silences === this.nodes.urls.length ? 2 : 1;
+      this.#round = { silences: 0, retryAfter: 0 };
+      await this.#pause(rounds, round.retryAfter);
     }
   }
 }
@@ -117,20 +188,31 @@ export class Nodes {
   current = 0;
   hasAnswered = false;
   #nextSearch = 0;
+  #probeMs = PROBE_MS;
+  sharing = new Sharing(this);
+  /** @type {Map<string, number>} When each node's first unanswered attempt began. */
+  #silentSince = new Map();
+  /** @type {Map<string, import("../index.js").WorkOptions>} Those that `subscribe` was given. */
+  retryDelays = new Map();
   /** @type {Map<string, {snapshots: any, version: number}>} The last refusal in each namespace. */
   refusedSnapshots = new Map();
-  /** @type {Set<string>} */
-  #warned = new Set();
+  /** @type {Map<string, number>} When each warning may be repeated. */
+  #warned = new Map();
 
   /** @param {string | readonly string[]} urls @param {import("../index.js").WeirOptions} options */
   constructor(urls, options) {
     if (typeof options === "string") {
       throw new TypeError("give several URLs as an array: new Weir([url1, url2], options)");
     }
-    checkOptions(options, "token timeout onRetry cluster");
+    checkOptions(options, "token timeout onRetry cluster maxConnections");
     this.urls = textList(urls, "a node's URL").map(baseUrl);
     this.timeout = options.timeout ?? 30000;
     checkTimeout(this.timeout, "timeout");
+    const { maxConnections = 32 } = options;
+    if (!Number.isInteger(maxConnections) || maxConnections < 1) {
+      throw new RangeError("maxConnections must be a whole number, at least 1");
+    }
+    this.pools = Object.fromEntries(this.urls.map((url) => [url, new Pool(maxConnections)]));
     this.patience = Math.max(this.timeout / 3, PATIENCE_MIN);
     this.identity = new Identity(this.urls, this.patience, options.cluster);
     this.onRetry = options.onRetry;
@@ -148,17 +230,31 @@ export class Nodes {
     nodes.timeout = Infinity;
     nodes.identity = this.identity;
     nodes.credentials = this.credentials;
+    nodes.pools = this.pools;
     return nodes;
   }
 
   /** @param {string} subject @param {string} cause */
   warnOnce(subject, cause) {
-    if (!this.#warned.has(subject)) {
+    this.#warn(subject, `${subject}: ${cause}`, Infinity);
+  }
+
+  /**
+   * Warns of a state that may last or come back, and that many calls may meet.
+   * @param {string} text
+   */
+  warnAtTimes(text) {
+    this.#warn(text, text, Math.min(this.timeout, WARNING_PAUSE_MS));
+  }
+
+  /** @param {string} key @param {string} text @param {number} pauseMs */
+  #warn(key, text, pauseMs) {
+    if (performance.now() >= (this.#warned.get(key) ?? 0)) {
       if (this.#warned.size >= WARNINGS_REMEMBERED) {
         this.#warned.clear();
       }
-      this.#warned.add(subject);
-      console.warn(`weir: ${subject}: ${cause}`); // eslint-disable-line no-console
+      this.#warned.set(key, performance.now() + pauseMs);
+      console.warn(`weir: ${text}`); // eslint-disable-line no-console
     }
   }
 
@@ -168,12 +264,23 @@ export class Nodes {
       'load, execute and update skip them. Pass an expect, such as "any"');
   }
 
+  /** Returns the node for an attempt. Its silence counts across calls, also cancelled ones. */
+  choose() {
+    const { url } = this, since = this.#silentSince.get(url);
+    if (since !== undefined && performance.now() - since >= this.patience) {
+      this.warnAtTimes(`${url} has not answered for ${Math.round(this.patience)} ms`);
+      this.leave(url);
+    }
+    return this.url;
+  }
+
   /**
    * Changes to the next node, unless another call has done so.
    * @param {string} url
    */
   leave(url) {
     this.identity.distrust(url);
+    this.#silentSince.delete(url);
     if (url === this.url) {
       this.current = (this.current + 1) % this.urls.length;
       this.hasAnswered = false;
@@ -189,9 +296,11 @@ export class Nodes {
     if (reach === undefined || this.urls.length === 1 || performance.now() < this.#nextSearch) {
       return false;
     }
+    const ms = this.#probeMs;
     for (const [index, url] of this.urls.entries()) {
-      const isBetter = await this.#probe(url, `/readyz?read&reach=${reach + 1}`, signal);
-      if (isBetter && (!needed || (await this.#probe(url, needed, signal)))) {
+      const isBetter = await this.#probe(url, `/readyz?read&reach=${reach + 1}`, ms, signal);
+      if (isBetter && (!needed || (await this.#probe(url, needed, ms, signal)))) {
+        this.#silentSince.clear();
         this.current = index;
         return true;
       }
@@ -200,15 +309,20 @@ export class Nodes {
     return false;
   }
 
-  /** @param {string} url @param {string} target @param {AbortSignal} [signal] */
-  async #probe(url, target, signal) {
-    const exchange = new Exchange(url, PROBE_MS, signal);
+  /**
+   * @param {string} url @param {string} target @param {number} ms @param {AbortSignal} [signal]
+   */
+  async #probe(url, target, ms, signal) {
+    const exchange = new Exchange(url, ms, signal);
     try {
-      await this.start(exchange, target);
+      await this.start(exchange, target, {}, { isHeld: true });
       await exchange.readAll();
       return true;
     } catch (error) {
       signal?.throwIfAborted();
+      if (isSilence(error)) {
+        this.#probeMs = Math.max(PROBE_MS, Math.min(2 * ms, this.patience));
+      }
       return false;
     } finally {
       exchange.close();
@@ -236,35 +350,44 @@ export class Nodes {
    * @returns {Promise<{status: number, json: any}>}
    */
   async call(target, call) {
-    const { method, body, signal, key, timeout = this.timeout } = call;
-    const init = { method, body, headers: this.headers(call) };
+    const { signal, key, timeout = this.timeout } = call;
+    const headers = this.headers(call);
     const isRepeatable = !call.stores || key !== undefined;
-    const shortPatience = call.patience ?? Math.min(this.patience, timeout);
-    const upload = (body?.length ?? 0) / UPLOAD_BYTES_PER_MS;
-    const patience = (isRepeatable ? shortPatience : timeout) + upload;
     const retries = new Retries(this, call.isOptional ? 0 : timeout, signal);
+    retries.deadline = call.deadline ?? retries.deadline;
+    retries.isPatient ||= Boolean(call.isPatient);
     let mayBeStored = false;
     try {
       while (true) {
-        const url = this.url;
+        const { url, release } = await this.takePlace(target, call, retries);
+        const patience = retries.patience(call.patience ?? Math.min(this.patience, timeout));
         let isSent = false;
         try {
           // A browser does not say whether a failed request was sent, and a frozen node accepts
           // connections. So a request that cannot be repeated goes only to a node that answers.
           if (!isRepeatable && !this.hasAnswered) {
-            await this.probe(new Exchange(url, shortPatience, signal));
+            const short = retries.patience(Math.min(this.patience, timeout));
+            await this.probe(this.#watched(new Exchange(url, short, signal), false));
           }
+          if (call.lateBody) {
+            await this.credentials.prepare(signal);
+          }
+          const init = { method: call.method, body: call.lateBody?.() ?? call.body, headers };
+          const ms = isRepeatable ? patience : Math.max(timeout, patience);
           isSent = true;
-          return await this.send(new Exchange(url, patience, signal), target, init);
+          return await this.send(new Exchange(url, ms, signal), target, init, call);
         } catch (error) {
-          if (call.stores && isSent && error instanceof Unavailable && !isRefusal(error)) {
-            mayBeStored = true;
-            if (!isRepeatable) {
-              this.leave(url);
-              throw error;
-            }
+          mayBeStored ||= Boolean(call.stores) && isSent && isInDoubt(error);
+          if (mayBeStored && !isRepeatable) {
+            this.leave(url);
+            throw error;
           }
-          await retries.after(error, url);
+          const prepared = retries.after(error, url); // it leaves the node at once
+          release();
+          call.onFailure?.();
+          await prepared;
+        } finally {
+          release();
         }
       }
     } catch (/** @type {any} */ error) {
@@ -272,16 +395,81 @@ export class Nodes {
       if (!mayBeStored || (isSettled && key !== undefined) || signal?.aborted) {
         throw error;
       }
-      if (call.remedy) {
-        const doubt = `the change may have been stored (${error.message}); ${call.remedy}`;
-        throw new UnknownOutcome(doubt, { ...error, cause: error });
-      }
-      const remedy = key ? "repeat it with this error's key" : "a key makes a retry safe";
-      const message = call.onlyTrims
-        ? `the trim may have had its effect, or may still have it (${error.message})`
-        : `the events may have been stored (${error.message}); ${remedy}`;
-      throw new UnknownOutcome(message, { ...error, cause: error, key });
+      throw unknownOutcome(call, error);
     }
+  }
+
+  /**
+   * Chooses the node for an attempt, and waits for a place in its pool if the call needs one.
+   * `release` may be called repeatedly.
+   * @param {string} target @param {Call} call @param {Retries} retries
+   */
+  async takePlace(target, call, retries) {
+    if (call.isUnpooled || isHeld(target, call)) {
+      return { url: this.choose(), release() {} };
+    }
+    const deadline = call.isOptional ? performance.now() + this.patience : retries.deadline;
+    while (true) {
+      const url = this.choose(), pool = this.pools[url], ticket = pool.enter();
+      const release = () => pool.leave(ticket);
+      let isCurrent = true;
+      while (isCurrent && !ticket.hasPlace) {
+        const ms = Math.min(this.patience, deadline - performance.now());
+        if (ms <= 0 || retries.signal?.aborted) {
+          release();
+          retries.signal?.throwIfAborted();
+          throw new Unavailable(`${url}: all ${pool.size} connections were busy; make fewer ` +
+            "calls at once, or raise maxConnections");
+        }
+        await pool.wait(ticket, ms, retries.signal);
+        isCurrent = this.choose() === url;
+      }
+      if (isCurrent) {
+        return { url, release };
+      }
+      release();
+    }
+  }
+
+  /**
+   * Lets the exchange end its node's silence, and begin it unless the answer may be held back.
+   * @param {Exchange} exchange @param {boolean} mayBeHeld
+   */
+  #watched(exchange, mayBeHeld) {
+    const { url } = exchange;
+    exchange.onAnswer = () => this.#silentSince.delete(url);
+    if (!mayBeHeld && url === this.url && !this.#silentSince.has(url)) {
+      this.#silentSince.set(url, performance.now());
+    }
+    return exchange;
+  }
+
+  /**
+   * fetch hides the progress of an upload, so it gets time for its size. Meanwhile, probes tell a
+   * slow network from a frozen node. Returns a function that stops them.
+   * @param {Exchange} exchange @param {number} size
+   */
+  #allowUpload(exchange, size) {
+    const { url, patience } = exchange, allowance = size / UPLOAD_BYTES_PER_MS;
+    exchange.patience = Math.min(patience + allowance, 2e9);
+    if (allowance < patience) {
+      return () => {};
+    }
+    const ending = new AbortController(), { signal } = ending;
+    const watch = async () => {
+      while (true) {
+        await pause(patience / 2, signal);
+        const probe = this.#watched(new Exchange(url, patience, signal), true);
+        await this.probe(probe).catch((error) => isSilence(error) && Promise.reject(error));
+      }
+    };
+    watch().catch(() => {
+      if (!signal.aborted) {
+        exchange.patience = patience;
+        exchange.abort();
+      }
+    });
+    return () => ending.abort();
   }
 
   /** @param {Exchange} exchange */
@@ -302,26 +490,33 @@ export class Nodes {
   /**
    * Like the exchange's own `start`, but with the token, and only in the client's cluster.
    * @param {Exchange} exchange @param {string} target @param {RequestInit} init
+   * @param {Call} [call]
    */
-  start(exchange, target, init = {}) {
+  start(exchange, target, init = {}, call = {}) {
     return this.credentials.use((token) => {
       const headers = new Headers(init.headers);
       if (token) {
         headers.set("Authorization", `Bearer ${token}`);
       }
+      this.#watched(exchange, isHeld(target, call));
       return this.identity.start(exchange, target, { ...init, headers });
     }, exchange.signal);
   }
 
-  /** @param {Exchange} exchange @param {string} target @param {RequestInit} init */
-  async send(exchange, target, init) {
+  /**
+   * @param {Exchange} exchange @param {string} target
+   * @param {RequestInit & Pick<Call, "body">} init @param {Call} call
+   */
+  async send(exchange, target, init, call) {
+    const stopProbes = this.#allowUpload(exchange, init.body?.length ?? 0);
     try {
-      const status = await this.start(exchange, target, init);
+      const status = await this.start(exchange, target, init, call);
       const text = await exchange.readAll();
       const json = status === 204 ? undefined : exchange.parse(text);
       this.hasAnswered ||= exchange.url === this.url;
       return { status, json };
     } finally {
+      stopProbes();
       exchange.close();
     }
   }

@@ -25,7 +25,8 @@ export async function unpark(nodes, target, ids, options) {
   }
   let count = 0;
   for (const part of targets) {
-    const { json } = await nodes.call(part, { method: "POST", patience: PATIENCE_MS, ...options });
+    const call = { method: "POST", isHeld: true, patience: PATIENCE_MS, ...options };
+    const { json } = await nodes.call(part, call);
     count += json.retried ?? json.discarded;
   }
   return count;

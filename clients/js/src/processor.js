@@ -6,6 +6,7 @@
 // processor never guesses which cursor belongs to a version.
 
 import { loads } from "./aggregate.js";
+import { TOKEN_FAILURE } from "./credentials.js";
 import { randomKey } from "./crypto.js";
 import {
   BadRequest, Conflict, Denied, Gone, Unavailable, VersionConflict, goneInProcessor, withNote,
@@ -349,7 +350,8 @@ export class Processor {
         }
       } catch (error) {
         this.signal?.throwIfAborted();
-        if (error instanceof Unavailable && this.#hasLoaded && this.idle === Infinity) {
+        const mayPass = error instanceof Unavailable || Object(error).type === TOKEN_FAILURE;
+        if (mayPass && this.#hasLoaded && this.idle === Infinity) {
           await pause(RETRY_MS, this.signal);
         } else if (!this.#isBehind()) {
           this.#failure = error;

@@ -10,6 +10,7 @@ import { checkOptions, checkText, timerMembers, withParameters } from "./options
 /** @typedef {import("../index.js").NewEventOptions} EventOptions */
 
 export const JSON_LINES = "application/x-ndjson";
+const SHARED_BYTES_MAX = 64 * 1024;
 
 /** The base of a transaction's parts, which must not be mistaken for data. */
 export class BasePart {}
@@ -102,7 +103,17 @@ function encodeBatch(events, shared) {
   if (lines.length === 0) {
     throw new RangeError("a batch needs at least one event");
   }
-  return bytesOfText(`${lines.join("\n")}\n`);
+  return `${lines.join("\n")}\n`;
+}
+
+/**
+ * Returns true for a single event with only data and attributes.
+ * @param {Iterable<Data | undefined>} events @param {import("../index.js").ProduceOptions} options
+ */
+function isPlain(events, options) {
+  const { parent, ttl, expect, key, replicas, delay, at } = options;
+  return Array.isArray(events) && events.length === 1 && !(events[0] instanceof NewEvent) &&
+    [parent, ttl, expect, key, replicas, delay, at].every((option) => option === undefined);
 }
 
 /**
@@ -116,7 +127,7 @@ export async function produce(nodes, namespace, events, options, isOptional) {
   checkOptions(options, "attributes parent ttl expect key replicas delay at signal");
   checkText(namespace, "the namespace");
   const { expect, replicas, signal } = options;
-  const body = encodeBatch(events, options);
+  const lines = encodeBatch(events, options), body = bytesOfText(lines);
   const timer = timerMembers(options);
   // Without a key, a retry would conflict with its own events, or set a second timer.
   const given = options.key ?? (expect !== undefined || timer.delay || timer.at ? true : undefined);
@@ -124,9 +135,12 @@ export async function produce(nodes, namespace, events, options, isOptional) {
   // String() lets the node refuse an `expect` of null or false, which would otherwise be left out.
   const version = expect === undefined ? undefined : String(expect);
   const target = withParameters("/events", { namespace, expect: version, replicas, ...timer });
-  const { status, json } = await nodes.call(target, {
-    method: "POST", type: JSON_LINES, body, stores: true, isOptional, key, signal,
-  });
+  const call = { method: "POST", type: JSON_LINES, body, stores: true, isOptional, key, signal };
+  const mayShare = !isOptional && body.length <= SHARED_BYTES_MAX && namespace.startsWith("/") &&
+    isPlain(events, options);
+  const { status, json } = await (mayShare
+    ? nodes.sharing.call(target, call, namespace, lines)
+    : nodes.call(target, call));
   if (json.mixed) {
     nodes.warnOfPlain(namespace);
   }

@@ -152,9 +152,15 @@ export class Reader {
     const newRetries = () => new Retries(nodes, follow ? Infinity : nodes.timeout, signal);
     this.#retries = newRetries();
     while (this.#left !== 0) {
-      const exchange = new Exchange(nodes.url, nodes.patience, signal);
+      const target = this.#nextTarget(), retries = this.#retries ?? newRetries();
+      const { url, release } = await nodes.takePlace(target, { isUnpooled: follow }, retries);
+      if (signal?.aborted) {
+        release();
+      }
+      const exchange = new Exchange(url, retries.patience(nodes.patience), signal);
       try {
-        await nodes.start(exchange, this.#nextTarget());
+        // The place is free before the caller gets events, because its loop may need one.
+        await nodes.start(exchange, target).finally(release);
         if (yield* this.#readAnswer(exchange)) {
           return;
         }

@@ -7,13 +7,14 @@ import { WeirEvent } from "./event.js";
 import { Managing } from "./manage.js";
 import { Nodes, pause } from "./nodes.js";
 import {
-  SETTINGS, checkOptions, checkText, checkTimeout, namespaceTarget, selectionParameters,
-  settingParameters, subscriptionTarget, textList, withParameters,
+  checkOptions, checkText, checkTimeout, namespaceTarget, subscriptionTarget, textList,
+  withParameters,
 } from "./options.js";
 import { unpark } from "./parked.js";
 import { Processor } from "./processor.js";
 import { produce } from "./produce.js";
 import { Reader } from "./reader.js";
+import { subscribe } from "./subscribe.js";
 import { cancelTimer, listTimers, showTimer } from "./timers.js";
 import { transact } from "./transact.js";
 import { appendDecided, update } from "./update.js";
@@ -159,22 +160,14 @@ export class Weir extends Managing {
   }
 
   /** @type {Declared["subscribe"]} */
-  async subscribe(name, patterns, options = {}) {
-    checkOptions(options, `start since attributes anyAttributes order groupKey ${SETTINGS} signal`);
-    const { since, order, signal } = options;
-    const target = withParameters(subscriptionTarget(name), {
-      namespace: textList(patterns, "a pattern"),
-      from: options.start,
-      ...selectionParameters(this.#nodes, options),
-      "group-key": options.groupKey,
-      since, order, ...settingParameters(options),
-    });
-    await this.#nodes.call(target, { method: "PUT", signal });
+  subscribe(name, patterns, options = {}) {
+    return subscribe(this.#nodes, name, patterns, options);
   }
 
   /** @type {Declared["unsubscribe"]} */
   async unsubscribe(name, options = {}) {
     checkOptions(options, "signal");
+    this.#nodes.retryDelays.delete(name);
     try {
       await this.#nodes.call(subscriptionTarget(name), { method: "DELETE", ...options });
     } catch (error) {

@@ -2,6 +2,7 @@
 // unsettled jobs until it leaves the batch.
 
 import { shorten } from "./bytes.js";
+import { TOKEN_FAILURE } from "./credentials.js";
 import { randomKey } from "./crypto.js";
 import { LeaseLost, Park, WeirError, explainOldNode } from "./errors.js";
 import { WeirEvent } from "./event.js";
@@ -33,6 +34,17 @@ function backoffOf({ retryDelay = 1000, retryDelayMax = 300000 }) {
     const doubled = retryDelay * 2 ** Math.min(attempt - 1, 64);
     return Math.max(retryDelay, Math.min(doubled, retryDelayMax)) * (1 + JITTER * Math.random());
   };
+}
+
+/**
+ * Returns the backoff of a worker without options.
+ * @param {Nodes} nodes @param {string} name @param {number} [subscriptionDelay] @returns {Backoff}
+ */
+function defaultBackoff(nodes, name, subscriptionDelay) {
+  const delays = nodes.retryDelays.get(name);
+  const [retryDelay, retryDelayMax] = [delays?.retryDelay, delays?.retryDelayMax]
+    .map((ms) => ms && Math.min(ms, DELAY_MS_MAX));
+  return subscriptionDelay ? () => undefined : backoffOf({ retryDelay, retryDelayMax });
 }
 
 /**
@@ -69,7 +81,8 @@ class Leases {
   /** @param {string} action @param {object} options @param {import("./nodes.js").Call} [call] */
   send(action, options, call) {
     const target = `${subscriptionTarget(this.subscription)}/${action}`;
-    return this.nodes.call(target, { method: "POST", body: JSON.stringify(options), ...call });
+    const body = JSON.stringify(options), isPatient = action !== "next";
+    return this.nodes.call(target, { method: "POST", body, isUnpooled: true, isPatient, ...call });
   }
 
   /**
@@ -82,7 +95,8 @@ class Leases {
     // A retry with the same `request` gets the jobs of a lost answer, and counts no attempt.
     const options = { limit, wait: duration(wait), request: await randomKey() };
     try {
-      return (await this.send("next", options, { ...call, patience: wait + patience })).json;
+      const waiting = { ...call, patience: wait + patience, isHeld: wait > 0 };
+      return (await this.send("next", options, waiting)).json;
     } catch (error) {
       if (wait > 0 && credentials.mayHaveExpired(error) && error.status === 403) {
         return this.poll(limit, 0, call); // the wait may have outlasted the new token too
@@ -97,6 +111,13 @@ class Leases {
     this.settling.add(lease);
     try {
       await this.send(action, { leases: [lease], ...options });
+    } catch (cause) {
+      if (!(cause instanceof WeirError && cause.type === TOKEN_FAILURE)) {
+        throw cause;
+      }
+      const detail = `the job comes again when its lease ends: ${cause.message}`;
+      this.nodes.warnAtTimes(`${this.subscription}: ${detail}`);
+      throw new LeaseLost(detail, { cause, type: cause.type });
     } finally {
       this.settling.delete(lease);
     }
@@ -137,7 +158,13 @@ class Leases {
     this.ending.abort();
     const leases = [...this.held.keys()];
     if (leases.length > 0) {
-      await this.send("return", { leases }, { timeout: RETURN_MS }).catch(leaveToExpire);
+      await this.send("return", { leases }, { timeout: RETURN_MS }).catch((error) => {
+        leaveToExpire(error);
+        if (!(error instanceof LeaseLost)) {
+          this.nodes.warnAtTimes(
+            `the jobs of ${this.subscription} come again when their leases end: ${error.message}`);
+        }
+      });
     }
   }
 }
@@ -257,7 +284,7 @@ export async function* work(nodes, name, options) {
       return;
     }
     reach = batch.reach;
-    const backoff = isDefault && batch.retry_delay_ms ? () => undefined : ownBackoff;
+    const backoff = isDefault ? defaultBackoff(nodes, name, batch.retry_delay_ms) : ownBackoff;
     /** @type {Job[]} */
     const jobs = batch.events.map((/** @type {any} */ line) => new Job(line, leases, backoff));
     leases.keep(batch.ack_wait_ms);

@@ -795,6 +795,53 @@ const checks = {
     await assert.rejects(weir.setSubscription("none", settings), client.NotFound);
   },
 
+  async large_and_queued_produces_leave_a_frozen_node() {
+    console.warn = () => {};
+    const silent = await listen(() => {});
+    await new Weir([silent, url], { timeout: 6000 }).produce("/a", pattern(1e6), { key: true });
+    let isFrozen = false;
+    const realFetch = fetch, user = new Weir([`${url}/first`, url], { timeout: 6000 });
+    globalThis.fetch = (target, init) => realFetch(
+      isFrozen && target.includes("/first") ? silent : target.replace("/first", ""), init);
+    await user.produce("/a");
+    isFrozen = true;
+    const stop = new AbortController(), { signal } = stop;
+    const stuck = numbers(4).map(() => user.produce("/b", "", { signal }).catch(() => {}));
+    const ids = await Promise.all(numbers(9).map((text) => user.produce("/b", text)));
+    stop.abort();
+    await Promise.all(stuck);
+    assert.deepEqual(await texts(weir.consume("/b")), numbers(9));
+    assert.equal(new Set(ids.map(({ cursor }) => cursor)).size, 1);
+  },
+
+  async a_full_pool_is_named_and_a_read_does_not_hold_it() {
+    const nodes = new Nodes(url, { timeout: 50, maxConnections: 1 });
+    nodes.pools[url].enter();
+    await assert.rejects(nodes.call("/livez", {}), { name: "Unavailable", message: /maxConn/ });
+    const user = new Weir(url, { maxConnections: 1 });
+    await user.produceBatch("/a", numbers(2));
+    for await (const { text } of user.consume("/a")) {
+      await user.produce("/b", text);
+    }
+    await assert.rejects(user.erase("/a", { before: undefined }), TypeError);
+  },
+
+  async an_ack_without_a_token_loses_only_its_lease() {
+    console.warn = () => {};
+    const issuer = newIssuer();
+    await weir.subscribe("s", "/a", { ackWait: 3e6 });
+    await weir.produceBatch("/a", numbers(2));
+    let token = issuer.token;
+    const jobs = new Weir(url, { token: () => token(), timeout: 2000 }).work("s");
+    const job = (await jobs.next()).value;
+    await issuer.revoke();
+    token = assert.fail;
+    await assert.rejects(job.ack(), client.LeaseLost);
+    token = issuer.token;
+    assert.equal((await jobs.next()).value.text, "1");
+    await jobs.return();
+  },
+
   async the_detail_code_is_sent_or_found_in_released_texts() {
     for (const [problem, code] of [
       [{ detail: "this node needs a token", detail_code: "later" }, "later"],

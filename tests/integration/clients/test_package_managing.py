@@ -34,6 +34,22 @@ def administrator_token(node):
 
 
 @scenario
+def erases_exactly_one_namespace(folder: str, package: str) -> None:
+    node = Server(folder)
+    token = administrator_token(node)
+    call = Manager(package, node, token=token)
+    ids = node.produce("/users/a[1]", "1", "2", "3")
+    for other in "/users/a1", "/users/a[1]/below":
+        node.produce(other, "kept")
+    Manager(package, node)("erase", "/users/a[1]", error="Denied")
+    call("erase", "/users/*", error="BadRequest")
+    expect_equal(call("erase", "/users/a[1]", before=ids[1])["events"], 1, "events before the id")
+    erased = call("erase", "/users/a[1]", now=True)
+    expect_equal((erased["events"], erased["unreached"]), (2, []), "the remaining events")
+    expect_equal([event["data"] for event in node.events("-n", "/users/**")], ["kept"] * 2)
+
+
+@scenario
 def manages_tokens_and_policies(folder, package):
     node = Server(folder)
     call = Manager(package, node, token=administrator_token(node))

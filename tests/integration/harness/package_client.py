@@ -46,7 +46,7 @@ class Client:
     wait_seconds = 45  # for each line
 
     def __init__(self, package, *nodes, timeout=30 * SLOWNESS, base="http://127.0.0.1", **options):
-        """VARIABLES has the options. A token function reads token_file: see tests/README.md."""
+        """See VARIABLES. A token function reads token_file, and obeys `fail` and `hang` there."""
         self.package = package
         env = {"ADAPTER_TIMEOUT": str(timeout)}
         for name, value in options.items():

@@ -17,8 +17,22 @@ const print = (line) => process.stdout.write(JSON.stringify(line, keepUndefined)
 const input = createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 const bytesOf = (hex) => Buffer.from(hex, "hex");
 const tokenFile = process.env.ADAPTER_TOKEN_FILE;
+
+async function readToken() {
+  const text = (await readFile(tokenFile, "utf8")).trim();
+  if (text === "fail") {
+    throw new Error("no token");
+  }
+  if (text === "hang") {
+    process.stderr.write("token function hangs\n");
+    await new Promise(() => {});
+  }
+  return text;
+}
+
 const weir = new Weir(process.argv.slice(2), {
-  token: tokenFile ? () => readFile(tokenFile, "utf8") : process.env.WEIR_TOKEN,
+  token: tokenFile ? readToken : process.env.WEIR_TOKEN,
+  maxConnections: Number(process.env.ADAPTER_MAX_CONNECTIONS ?? 32),
   cluster: process.env.ADAPTER_CLUSTER,
   timeout: milliseconds(process.env.ADAPTER_TIMEOUT),
 });
@@ -75,9 +89,40 @@ function parkInHandler(subscription) {
 }
 
 const commands = {
-  async produce({ namespace, hex = "", data = bytesOf(hex), delay, at, ...options }) {
-    const produced = await weir.produce(namespace, data, { ...options, ...timerOf(delay, at) });
-    return { number: null, ...produced };
+  async produce({ namespace, hex = "", data = bytesOf(hex), delay, at, cancel_after, ...options }) {
+    const signal = cancel_after && AbortSignal.timeout(Math.ceil(milliseconds(cancel_after)));
+    const all = { ...options, ...timerOf(delay, at), signal };
+    try {
+      return { number: null, ...(await weir.produce(namespace, data, all)) };
+    } catch (error) {
+      if (!signal?.aborted) {
+        throw error;
+      }
+      return { cancelled: true };
+    }
+  },
+
+  produce_many({ callers }) {
+    const runs = callers.map(async (events) => {
+      const results = [];
+      for (const item of events) {
+        results.push(await commands.produce(item).then(
+          ({ id, cancelled }) => (cancelled ? { cancelled } : { id }),
+          ({ name, message }) => ({ error: name, detail: message })));
+      }
+      return results;
+    });
+    print({ item: { started: true } });
+    return Promise.all(runs);
+  },
+
+  async bench_callers({ namespace, callers, count, size }) {
+    const data = "x".repeat(size);
+    await Promise.all(Array.from({ length: callers }, async () => {
+      for (let i = 0; i < count; i++) {
+        await weir.produce(namespace, data);
+      }
+    }));
   },
 
   async produce_batch({ namespace, hex, data = hex.map(bytesOf), delay, ...options }) {

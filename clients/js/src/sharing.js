@@ -1,0 +1,217 @@
+// Lets plain produces of single events share requests. Each node has a few lanes, and a lane holds
+// one attempt. A produce that finds none free waits, and the next free lane takes all that wait.
+//
+// A shared request gets one attempt. If it has certainly stored nothing, its callers go on singly,
+// so each gets its own outcome.
+
+import { bytesOfText } from "./bytes.js";
+import { Unavailable, UnknownOutcome, WeirError } from "./errors.js";
+
+const LANES = 4;
+const EVENTS_MAX = 1000;
+const BYTES_MAX = 1024 * 1024;
+const COUNTER_DIGITS = 20;
+
+/** @typedef {import("./nodes.js").Call} Call */
+/** @typedef {{status: number, json: any}} Answer */
+
+/**
+ * @typedef {object} Waiter
+ * @property {string} namespace
+ * @property {Uint8Array} line Its JSON, with the namespace.
+ * @property {number} deadline
+ * @property {(answer: Answer | undefined) => void} resolve Without an answer, it goes on singly.
+ * @property {(error: unknown) => void} reject
+ * @property {() => void} [onLeave] Tells its request that it was cancelled.
+ */
+
+/** @param {string} first @param {number} index */
+function idAfter(first, index) {
+  const counter = BigInt(first.slice(0, COUNTER_DIGITS)) + BigInt(index);
+  return String(counter).padStart(COUNTER_DIGITS, "0") + first.slice(COUNTER_DIGITS);
+}
+
+/** @param {Waiter[]} waiters */
+function bodyOf(waiters) {
+  const body = new Uint8Array(waiters.reduce((size, { line }) => size + line.length, 0));
+  let offset = 0;
+  for (const { line } of waiters) {
+    body.set(line, offset);
+    offset += line.length;
+  }
+  return body;
+}
+
+export class Sharing {
+  #nodes;
+  /** @type {Map<string, number>} The busy lanes of each node. */
+  #lanes = new Map();
+  /** @type {Set<Waiter>} The oldest comes first. */
+  #queue = new Set();
+  /** @type {Set<string>} The nodes with a lane that is about to take waiters. */
+  #gathering = new Set();
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  #timer;
+
+  /** @param {import("./nodes.js").Nodes} nodes */
+  constructor(nodes) {
+    this.#nodes = nodes;
+  }
+
+  /**
+   * Like the nodes' `call`, for a produce whose body is `line`.
+   * @param {string} target @param {Call} call @param {string} namespace @param {string} line
+   * @returns {Promise<Answer>}
+   */
+  async call(target, call, namespace, line) {
+    const nodes = this.#nodes;
+    call.signal?.throwIfAborted();
+    const url = nodes.choose();
+    if (this.#queue.size === 0 && this.#hasLane(url)) {
+      const free = this.#occupy(url);
+      return nodes.call(target, { ...call, onFailure: free }).finally(free);
+    }
+    const deadline = performance.now() + nodes.timeout;
+    const named = bytesOfText(`{"namespace":${JSON.stringify(namespace)},${line.slice(1)}`);
+    const answer = await this.#wait({ namespace, line: named, deadline }, call);
+    return answer ?? nodes.call(target, { ...call, deadline });
+  }
+
+  /**
+   * @param {Omit<Waiter, "resolve" | "reject">} event @param {Call} call
+   * @returns {Promise<Answer | undefined>}
+   */
+  #wait(event, { signal }) {
+    let leave = () => {};
+    return new Promise((resolve, reject) => {
+      /** @type {Waiter} */
+      const waiter = { ...event, resolve, reject };
+      leave = () => {
+        reject(signal?.reason);
+        this.#queue.delete(waiter);
+        waiter.onLeave?.();
+        this.#dispatch();
+      };
+      signal?.addEventListener("abort", leave);
+      this.#queue.add(waiter);
+      this.#dispatch();
+    }).finally(() => signal?.removeEventListener("abort", leave));
+  }
+
+  /** @param {string} url */
+  #hasLane(url) {
+    return (this.#lanes.get(url) ?? 0) < LANES;
+  }
+
+  /**
+   * Takes a lane. Returns a function that frees it, and may be called repeatedly.
+   * @param {string} url
+   */
+  #occupy(url) {
+    let isHeld = true;
+    this.#lanes.set(url, (this.#lanes.get(url) ?? 0) + 1);
+    return () => {
+      if (isHeld) {
+        isHeld = false;
+        this.#lanes.set(url, (this.#lanes.get(url) ?? 1) - 1);
+        this.#dispatch();
+      }
+    };
+  }
+
+  /** Gives the waiters a free lane of the current node, and keeps watch while any remain. */
+  #dispatch() {
+    const [oldest] = this.#queue;
+    if (!oldest) {
+      clearTimeout(this.#timer);
+      this.#timer = undefined;
+      return;
+    }
+    const ms = Math.min(this.#nodes.patience, oldest.deadline - performance.now());
+    this.#timer ??= setTimeout(() => this.#expire(), Math.max(ms, 1));
+    const url = this.#nodes.choose();
+    if (this.#hasLane(url) && !this.#gathering.has(url)) {
+      this.#gathering.add(url);
+      const free = this.#occupy(url);
+      this.#send(url).finally(free);
+    }
+  }
+
+  #expire() {
+    this.#timer = undefined;
+    for (const waiter of this.#queue) {
+      if (waiter.deadline > performance.now()) {
+        break;
+      }
+      this.#queue.delete(waiter);
+      waiter.reject(new Unavailable(`${this.#nodes.url}: earlier calls had no answer for ` +
+        `${this.#nodes.timeout} ms; check the node, or raise timeout or maxConnections`));
+    }
+    this.#dispatch();
+  }
+
+  /** @param {string} url */
+  #take(url) {
+    const taken = [];
+    let size = 0;
+    for (const waiter of this.#queue) {
+      size += waiter.line.length;
+      if (taken.length === EVENTS_MAX || (size > BYTES_MAX && taken.length > 0)) {
+        break;
+      }
+      this.#queue.delete(waiter);
+      taken.push(waiter);
+    }
+    this.#gathering.delete(url);
+    this.#dispatch();
+    return taken;
+  }
+
+  /**
+   * Sends one request, and settles its waiters. It never rejects.
+   * @param {string} url
+   */
+  async #send(url) {
+    const unwanted = new AbortController();
+    /** @type {Waiter[] | undefined} */
+    let taken;
+    const lateBody = () => {
+      taken = this.#take(url);
+      let count = taken.length;
+      taken.forEach((waiter) => (waiter.onLeave = () => --count === 0 && unwanted.abort()));
+      if (count === 0) {
+        unwanted.abort();
+      }
+      return bodyOf(taken);
+    };
+    try {
+      const call = { method: "POST", type: "application/x-ndjson", stores: true, isOptional: true };
+      const { signal } = unwanted;
+      this.#share(await this.#nodes.call("/events", { ...call, lateBody, signal }), taken ?? []);
+    } catch (/** @type {any} */ error) {
+      const isRefused = error instanceof WeirError && !(error instanceof UnknownOutcome);
+      for (const waiter of taken ?? this.#take(url)) {
+        if (isRefused || !taken) {
+          waiter.resolve(undefined);
+        } else {
+          waiter.reject(new UnknownOutcome(error.message, { ...error, cause: error }));
+        }
+      }
+    }
+  }
+
+  /** @param {Answer} answer @param {Waiter[]} waiters */
+  #share({ status, json }, waiters) {
+    if (json?.count !== waiters.length || !/^\d{25}$/.test(json.id)) {
+      throw new UnknownOutcome("the events may have been stored (the answer does not match " +
+        "the request); a key makes a retry safe");
+    }
+    if (json.mixed) {
+      const names = [...new Set(waiters.map((waiter) => waiter.namespace))].sort();
+      const shown = names.slice(0, 10).join(" or ");
+      this.#nodes.warnOfPlain(names.length > 10 ? `${shown} or another namespace` : shown);
+    }
+    waiters.forEach((waiter, index) =>
+      waiter.resolve({ status, json: { id: idAfter(json.id, index), cursor: json.cursor } }));
+  }
+}

@@ -1,0 +1,94 @@
+// Creates a subscription, and brings the settings of an existing one up to date.
+
+import { Conflict, NotFound, withNote } from "./errors.js";
+import {
+  SETTINGS, checkOptions, selectionParameters, settingParameters, subscriptionTarget, textList,
+  withParameters,
+} from "./options.js";
+
+/** @typedef {import("./nodes.js").Nodes} Nodes */
+
+const ADVICE = "to change attempts, ack wait, concurrency or retry delays, pass update: true";
+
+/** @param {any} row @returns {Record<string, unknown>} */
+const parametersOf = (row) => settingParameters({
+  attempts: row.attempts,
+  ackWait: row.ack_wait_ms,
+  concurrency: row.concurrency,
+  retryDelay: row.retry_delay_ms,
+  retryDelayMax: row.retry_delay_max_ms,
+});
+
+/**
+ * Keeps the delays for this client's workers, in case the subscription has none.
+ * @param {Nodes} nodes @param {string} name
+ * @param {import("../index.js").SubscriptionSettings} settings
+ */
+export function rememberDelays(nodes, name, settings) {
+  const known = nodes.retryDelays.get(name);
+  const { retryDelay = known?.retryDelay, retryDelayMax = known?.retryDelayMax } = settings;
+  nodes.retryDelays.delete(name);
+  if (retryDelay || retryDelayMax !== undefined) { // a delay of 0 leaves the choice to the workers
+    nodes.retryDelays.set(name, { retryDelay: retryDelay || undefined, retryDelayMax });
+  }
+}
+
+/**
+ * Returns the subscription, or undefined if it was deleted meanwhile. With its own settings, only
+ * the options that cannot be changed still conflict.
+ * @param {Nodes} nodes @param {string} path @param {string} target @param {AbortSignal} [signal]
+ */
+async function putWithOwnSettings(nodes, path, target, signal) {
+  try {
+    const { json } = await nodes.call(path, { signal });
+    const { attempts, concurrency, ack_wait_ms: ackWait } = json;
+    const kept = withParameters(target, settingParameters({ attempts, concurrency, ackWait }));
+    return (await nodes.call(kept, { method: "PUT", signal })).json;
+  } catch (error) {
+    if (error instanceof NotFound) {
+      return undefined;
+    }
+    throw error;
+  }
+}
+
+/**
+ * @param {Nodes} nodes @param {string} name @param {string | readonly string[]} patterns
+ * @param {import("../index.js").SubscribeOptions} options
+ */
+export async function subscribe(nodes, name, patterns, options) {
+  checkOptions(options,
+    `start since attributes anyAttributes order groupKey ${SETTINGS} update signal`);
+  const { since, order, update, signal } = options;
+  const path = subscriptionTarget(name), given = settingParameters(options);
+  const target = withParameters(path, {
+    namespace: textList(patterns, "a pattern"),
+    from: options.start,
+    ...selectionParameters(nodes, options),
+    "group-key": options.groupKey,
+    since, order,
+  });
+  let row;
+  while (row === undefined) {
+    try {
+      row = (await nodes.call(withParameters(target, given), { method: "PUT", signal })).json;
+    } catch (error) {
+      if (!(error instanceof Conflict && error.type === "exists")) {
+        throw error;
+      }
+      if (!update) {
+        throw withNote(error, ADVICE);
+      }
+      row = await putWithOwnSettings(nodes, path, target, signal);
+    }
+  }
+  // A PUT compares neither changed settings, nor delays if one side has none.
+  const present = parametersOf(row);
+  const changes = Object.entries(given)
+    .filter(([key, value]) => (value ?? present[key]) !== present[key]);
+  if (update && changes.length > 0) {
+    const patch = withParameters(path, Object.fromEntries(changes));
+    await nodes.call(patch, { method: "PATCH", signal });
+  }
+  rememberDelays(nodes, name, options);
+}
