@@ -2,7 +2,9 @@
 
 import { binaryString, bytesOfText } from "./bytes.js";
 import { Credentials, TOKEN_FAILURE } from "./credentials.js";
-import { Unavailable, UnknownOutcome, VersionConflict, WeirError, isCutHandshake } from "./errors.js";
+import {
+  Unavailable, UnknownOutcome, VersionConflict, WeirError, isCutHandshake,
+} from "./errors.js";
 import { Exchange, isBadCertificate, isSilence } from "./exchange.js";
 import { Identity } from "./identity.js";
 import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
