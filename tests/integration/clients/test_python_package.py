@@ -441,9 +441,13 @@ def an_infinite_timeout_is_no_limit(folder):
 
 def run_with_addresses(coroutine, *ports):
     """Runs the coroutine on a loop that resolves every name to these ports of 127.0.0.1."""
-    found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
+
+    def resolve(host: str, port: int, **_: object) -> list[tuple]:
+        found = [port] if host == "127.0.0.1" else ports  # uvloop looks up addresses too
+        return [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", each)) for each in found]
+
     with asyncio.Runner() as runner:
-        runner.get_loop().getaddrinfo = mock.AsyncMock(return_value=found)
+        runner.get_loop().getaddrinfo = mock.AsyncMock(side_effect=resolve)
         return runner.run(coroutine)
 
 
