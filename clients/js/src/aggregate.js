@@ -150,7 +150,7 @@ class Shelf {
       }
       const text = encodeChecked(state, this.snapshots);
       // The expectation keeps a slow client from replacing a newer snapshot.
-      await produce(nodes, name, [text], { attributes, expect, signal }, true);
+      await produce(nodes, name, [text], { attributes, expect, signal }, { isOptional: true });
     } catch (/** @type {any} */ error) {
       signal?.throwIfAborted();
       if (error instanceof VersionConflict) {

@@ -37,6 +37,7 @@ const REFUSALS =
  * @property {boolean} [isHeld] The node may hold its answer back on purpose.
  * @property {boolean} [isUnpooled] It is a tail, or a request of a worker about its jobs.
  * @property {boolean} [isPatient] It outlasts a token function that fails, as endless calls do.
+ * @property {() => boolean} [outwaitsToken] While it holds, the wait for a token has no deadline.
  * @property {() => void} [onFailure] Called after each failed attempt.
  * @property {string} [key]
  * @property {number} [deadline] Ends the attempts, if a part of the timeout has already passed.
@@ -383,6 +384,9 @@ export class Nodes {
           if (mayBeStored && !isRepeatable) {
             this.leave(url);
             throw error;
+          }
+          if (Object(error).type === TOKEN_FAILURE && call.outwaitsToken?.()) {
+            retries.deadline = performance.now() + timeout;
           }
           const prepared = retries.after(error, url); // it leaves the node at once
           release();

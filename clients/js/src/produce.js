@@ -120,10 +120,10 @@ function isPlain(events, options) {
  * @param {import("./nodes.js").Nodes} nodes @param {string} namespace
  * @param {Iterable<Data | undefined>} events
  * @param {import("../index.js").ProduceOptions} options
- * @param {boolean} [isOptional] As in a Call.
+ * @param {import("./nodes.js").Call} [manner] For the package's own produces, which never share.
  * @returns {Promise<import("../index.js").Produced>}
  */
-export async function produce(nodes, namespace, events, options, isOptional) {
+export async function produce(nodes, namespace, events, options, manner) {
   checkOptions(options, "attributes parent ttl expect key replicas delay at signal");
   checkText(namespace, "the namespace");
   const { expect, replicas, signal } = options;
@@ -135,8 +135,8 @@ export async function produce(nodes, namespace, events, options, isOptional) {
   // String() lets the node refuse an `expect` of null or false, which would otherwise be left out.
   const version = expect === undefined ? undefined : String(expect);
   const target = withParameters("/events", { namespace, expect: version, replicas, ...timer });
-  const call = { method: "POST", type: JSON_LINES, body, stores: true, isOptional, key, signal };
-  const mayShare = !isOptional && body.length <= SHARED_BYTES_MAX && namespace.startsWith("/") &&
+  const call = { method: "POST", type: JSON_LINES, body, stores: true, key, signal, ...manner };
+  const mayShare = !manner && body.length <= SHARED_BYTES_MAX && namespace.startsWith("/") &&
     isPlain(events, options);
   const { status, json } = await (mayShare
     ? nodes.sharing.call(target, call, namespace, lines)

@@ -48,8 +48,8 @@ export class Sharing {
   #lanes = new Map();
   /** @type {Set<Waiter>} The oldest comes first. */
   #queue = new Set();
-  /** @type {Set<string>} The nodes with a lane that is about to take waiters. */
-  #gathering = new Set();
+  /** @type {Map<string, AbortController>} For each node, the lane that is about to take waiters. */
+  #gathering = new Map();
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
 
@@ -125,15 +125,16 @@ export class Sharing {
     if (!oldest) {
       clearTimeout(this.#timer);
       this.#timer = undefined;
+      this.#gathering.forEach((unwanted) => unwanted.abort()); // or they keep the program alive
       return;
     }
     const ms = Math.min(this.#nodes.patience, oldest.deadline - performance.now());
     this.#timer ??= setTimeout(() => this.#expire(), Math.max(ms, 1));
     const url = this.#nodes.choose();
     if (this.#hasLane(url) && !this.#gathering.has(url)) {
-      this.#gathering.add(url);
-      const free = this.#occupy(url);
-      this.#send(url).finally(free);
+      const unwanted = new AbortController(), free = this.#occupy(url);
+      this.#gathering.set(url, unwanted);
+      this.#send(url, unwanted).finally(free);
     }
   }
 
@@ -169,19 +170,16 @@ export class Sharing {
 
   /**
    * Sends one request, and settles its waiters. It never rejects.
-   * @param {string} url
+   * @param {string} url @param {AbortController} unwanted
    */
-  async #send(url) {
-    const unwanted = new AbortController();
+  async #send(url, unwanted) {
     /** @type {Waiter[] | undefined} */
     let taken;
     const lateBody = () => {
+      unwanted.signal.throwIfAborted();
       taken = this.#take(url);
       let count = taken.length;
       taken.forEach((waiter) => (waiter.onLeave = () => --count === 0 && unwanted.abort()));
-      if (count === 0) {
-        unwanted.abort();
-      }
       return bodyOf(taken);
     };
     try {

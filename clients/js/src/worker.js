@@ -72,8 +72,12 @@ class Leases {
   settling = new Set();
   ending = new AbortController();
 
-  /** @param {Nodes} nodes @param {string} subscription */
-  constructor(nodes, subscription) {
+  /**
+   * @param {Nodes} nodes @param {string} subscription
+   * @param {import("../index.js").WorkOptions} options
+   */
+  constructor(nodes, subscription, { idle = Infinity, signal }) {
+    this.isEndless = () => idle === Infinity && !signal?.aborted;
     this.nodes = nodes;
     this.subscription = subscription;
   }
@@ -81,8 +85,8 @@ class Leases {
   /** @param {string} action @param {object} options @param {import("./nodes.js").Call} [call] */
   send(action, options, call) {
     const target = `${subscriptionTarget(this.subscription)}/${action}`;
-    const body = JSON.stringify(options), isPatient = action !== "next";
-    return this.nodes.call(target, { method: "POST", body, isUnpooled: true, isPatient, ...call });
+    const body = JSON.stringify(options), manner = { isUnpooled: true, isPatient: true };
+    return this.nodes.call(target, { method: "POST", body, ...manner, ...call });
   }
 
   /**
@@ -218,7 +222,7 @@ class Job extends WeirEvent {
   async reply(data, options = {}) {
     checkOptions(options, "error namespace attributes once signal");
     const { namespace = `${this.namespace}/reply`, error, once = true, signal } = options;
-    const { nodes, subscription } = this.#leases;
+    const { nodes, subscription, isEndless } = this.#leases;
     const isReply = this.parent && this.namespace.endsWith("/reply");
     if (namespace === this.namespace || (isReply && !options.namespace)) {
       throw new TypeError(`${subscription} receives its own replies from ${this.namespace}; ` +
@@ -228,7 +232,8 @@ class Job extends WeirEvent {
     const failure = error === undefined ? undefined : { error: String(error) };
     const attributes = { correlation, ...options.attributes, ...failure };
     const key = once ? `reply-${subscription}-${this.id}` : undefined;
-    return produce(nodes, namespace, [data], { parent: this.id, attributes, key, signal });
+    return produce(nodes, namespace, [data], { parent: this.id, attributes, key, signal },
+      { isPatient: true, outwaitsToken: isEndless });
   }
 }
 
@@ -277,7 +282,7 @@ export async function* work(nodes, name, options) {
   const isDefault = options.retryDelay === undefined && options.retryDelayMax === undefined;
   let reach;
   while (true) {
-    const leases = new Leases(nodes, name);
+    const leases = new Leases(nodes, name, options);
     /** @type {any} */
     const batch = await fetchBatch(leases, options, reach);
     if (!batch) {

@@ -1,6 +1,7 @@
 """Chooses the node for a request, and decides whether a failed request may be sent again."""
 
 import contextlib
+import enum
 import itertools
 import json
 import logging
@@ -136,6 +137,14 @@ class Cluster:
             return await self.call(request)
 
 
+class TokenWait(enum.Enum):
+    """For how long a request calls a token function that has failed again."""
+
+    NONE = enum.auto()
+    TIMEOUT = enum.auto()
+    ENDLESS = enum.auto()  # that time does not count towards the timeout
+
+
 class _Failure(Exception):
     """An attempt has failed: its node, the error, and whether it may have had its effect.
 
@@ -152,16 +161,15 @@ class Attempts:
         timeout: float,
         wait: float = 0.0,
         is_optional: bool = False,
-        is_patient: bool = False,
+        token_wait: TokenWait = TokenWait.NONE,
     ) -> None:
         """The node may hold its answer back for `wait` seconds on purpose.
 
         An optional request gets one attempt, because the caller has better things to do.
-        A patient request calls a token function that has failed again.
         """
         self._cluster = cluster
         self._is_optional = is_optional
-        self._is_patient = is_patient or cluster.is_endless
+        self._token_wait = TokenWait.ENDLESS if cluster.is_endless else token_wait
         self._timeout = timeout
         self._wait = wait
         self._denials: set[int | None] = set()  # each of these statuses has had its second attempt
@@ -285,9 +293,17 @@ class Attempts:
             await self.failed(node, error)
 
     async def _prepare_token(self) -> None:
+        if self._token_wait is TokenWait.NONE:
+            await self._cluster.credentials.prepare()
+        elif self._token_wait is TokenWait.TIMEOUT:
+            await self._wait_for_token()
+        else:
+            left, self._deadline = self._left(), math.inf
+            await self._wait_for_token()
+            self._deadline = time.monotonic() + left
+
+    async def _wait_for_token(self) -> None:
         credentials = self._cluster.credentials
-        if not self._is_patient:
-            return await credentials.prepare()
         next_warning = 0.0
         for rounds in itertools.count(1):
             try:

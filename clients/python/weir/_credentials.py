@@ -1,13 +1,14 @@
 """The token of a client: a fixed text, or the latest result of the application's function."""
 
 import asyncio
+import functools
 import inspect
 import re
-import threading
 import time
 from collections.abc import Awaitable, Callable
 
 from ._errors import WeirError
+from ._pool import Pool, Ticket
 from ._runtime import BlockingRuntime, Runtime
 
 TokenFunction = Callable[[], str | Awaitable[str]]
@@ -36,17 +37,17 @@ class Credentials:
         self._patience = timeout  # for an async function in the background
         self.serial = 0  # counts the function's results
         self._refused_serial = 0
-        self._renewing = threading.Lock()  # polled, so that it suits threads and any event loop
+        self._turns = Pool(runtime, 1)  # unlike a lock, it outlasts a fork and a closed event loop
 
     async def prepare(self) -> None:
         """Renews `header` if necessary, in the caller's thread or task. Raises WeirError."""
         deadline = time.monotonic() + self.timeout
         while self._is_stale():
-            if self._renewing.acquire(blocking=False):
+            if turn := self._take_turn():
                 try:
                     return await self._renew(self.timeout)
                 finally:
-                    self._renewing.release()
+                    self._turns.leave(turn)
             await self._pause(deadline)
 
     async def prepare_in_background(self, deadline: float) -> None:
@@ -66,12 +67,19 @@ class Credentials:
                 outcomes.append(error)
 
         while self._is_stale() and not outcomes:
-            if not has_started and self._renewing.acquire(blocking=False):
+            if not has_started and (turn := self._take_turn()):
                 has_started = True
-                self._runtime.spawn(renew, self._renewing.release)
+                self._runtime.spawn(renew, functools.partial(self._turns.leave, turn))
             await self._pause(deadline)
         if outcomes and outcomes[0]:
             raise outcomes[0]
+
+    def _take_turn(self) -> Ticket | None:
+        turn = self._turns.enter()
+        if self._turns.has_place(turn):
+            return turn
+        self._turns.leave(turn)
+        return None
 
     def _is_stale(self) -> bool:
         return self._function is not None and self._refused_serial == self.serial
@@ -82,7 +90,7 @@ class Credentials:
         await self._runtime.sleep(POLL_SECONDS)
 
     async def _renew(self, seconds: float) -> None:
-        assert self._function and self._renewing.locked()
+        assert self._function
         if self._is_stale():
             self.header = await self._fetch_header(self._function, seconds)
             self.serial += 1

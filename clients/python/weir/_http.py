@@ -197,8 +197,9 @@ class Exchange:
     def _finish(self) -> None:
         assert self._connection
         if self._keeps_alive and not self._buffer:
-            self.node.release(self._connection)
-            self._connection = None
+            # In this order, Ctrl-C cannot close a connection that is already idle.
+            connection, self._connection = self._connection, None
+            self.node.release(connection)
         self.close()
 
     def _take_plain(self) -> bytes:

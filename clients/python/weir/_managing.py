@@ -344,6 +344,8 @@ class Managing:
         """
         if not isinstance(namespace, str) or not namespace:
             raise TypeError("erase needs the name of one namespace")
+        if not isinstance(before, datetime | str | None):  # False or [] would erase everything
+            raise TypeError(f"before is an id or a datetime, not a {type(before).__name__}")
         query = {"namespace": namespace, "before": time_text(before), "now": now}
         attempts = Attempts(self._cluster, self._cluster.timeout, ERASE_WAIT_SECONDS if now else 0)
         erased: Erased = await attempts.change(Request("DELETE", "/events", query), "call again")

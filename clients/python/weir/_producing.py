@@ -5,7 +5,7 @@ import uuid
 from datetime import datetime
 from typing import Any
 
-from ._cluster import Attempts, Cluster, log
+from ._cluster import Attempts, Cluster, TokenWait, log
 from ._errors import Conflict, NotReplicated
 from ._events import Attributes, Duration, Expect, Produced, attribute_parameters, duration_text
 from ._events import due_of, timer_members
@@ -65,6 +65,7 @@ async def store(
     delay: Duration | None = None,
     at: datetime | None = None,
     is_optional: bool = False,
+    token_wait: TokenWait = TokenWait.NONE,
 ) -> Produced:
     timer = timer_members(delay, at)
     if key is None and (expect is not None or timer):
@@ -79,7 +80,8 @@ async def store(
         "replicas": replicas,
         **timer,
     }
-    attempts = Attempts(cluster, cluster.timeout, REPLICAS_SECONDS if replicas else 0, is_optional)
+    wait = REPLICAS_SECONDS if replicas else 0
+    attempts = Attempts(cluster, cluster.timeout, wait, is_optional, token_wait)
     status, answer = await attempts.produce(Request("POST", "/events", query, body, headers), key)
     if answer.get("mixed"):
         cluster.warn_of_plain(namespace)

@@ -6,7 +6,7 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any, Literal, NamedTuple, Self
 
-from ._cluster import Attempts, Cluster, parse_json
+from ._cluster import Attempts, Cluster, TokenWait, parse_json
 from ._errors import BadRequest, Gone, Unavailable, WeirError, error_of_mark
 from ._events import Event, Removal, duration_text, pattern_of, removal_of
 from ._http import Exchange, Request
@@ -70,8 +70,8 @@ class AsyncEvents:
         self._deadline = deadline
         follows = bool(query.get("follow"))
         timeout = deadline - time.monotonic() if follows else cluster.timeout
-        is_endless = follows and deadline == math.inf
-        self._attempts = Attempts(cluster, max(timeout, 0.001), is_patient=is_endless)
+        token_wait = TokenWait.ENDLESS if follows and deadline == math.inf else TokenWait.NONE
+        self._attempts = Attempts(cluster, max(timeout, 0.001), token_wait=token_wait)
         self._heartbeat = max(self._attempts.silence / 2, 0.1) if follows else 0
         if follows:  # heartbeats tell a quiet node from a dead one
             self._query["heartbeat"] = duration_text(self._heartbeat)

@@ -12,6 +12,7 @@ import itertools
 import select
 import socket
 import ssl
+import sys
 import threading
 import time
 from collections.abc import Callable, Coroutine
@@ -167,10 +168,12 @@ class BlockingRuntime:
             finally:
                 ended()
 
+        if sys.is_finalizing():  # Python 3.11 would wait for ever for the thread to start
+            return once()
         context = contextvars.copy_context()
         try:
             threading.Thread(target=context.run, args=(once,), name="weir", daemon=True).start()
-        except RuntimeError:  # the system has no further thread, or Python is ending
+        except RuntimeError:  # the system has no further thread
             once()
 
     async def sleep(self, seconds: float) -> None:

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import Any
 from urllib.parse import quote
 
-from ._cluster import Attempts, Cluster, log
+from ._cluster import Attempts, Cluster, TokenWait, log
 from ._credentials import TOKEN_FAILURE
 from ._errors import Denied, LeaseLost, Unavailable, WeirError, old_nodes_explained
 from ._events import (
@@ -145,6 +145,7 @@ class AsyncJob(LeasedEvent):
             attributes=added if error is None else {**added, "error": error},
             parent=self.id,
             key=f"reply-{self._worker.name}-{self.id}" if once else None,
+            token_wait=self._worker.token_wait,
         )
 
 
@@ -166,6 +167,7 @@ class Worker:
         self._subscription_has_backoff = False
         self._batch = batch
         self._idle = None if idle is None else seconds_of(idle)
+        self.token_wait = TokenWait.ENDLESS if idle is None else TokenWait.TIMEOUT
         self._on_gone = on_gone
         self._fetched: deque[dict[str, Any]] = deque()
         self._current: str | None = None
@@ -244,7 +246,8 @@ class Worker:
             self._held.difference_update(leases)
 
     async def _send(self, verb: str, seconds: float, **options: object) -> None:
-        await Attempts(self.cluster, seconds, is_patient=True).call(self._request(verb, **options))
+        attempts = Attempts(self.cluster, seconds, token_wait=TokenWait.TIMEOUT)
+        await attempts.call(self._request(verb, **options))
 
     def _request(self, verb: str, **options: object) -> Request:
         body = to_json({name: value for name, value in options.items() if value is not None})
@@ -256,10 +259,10 @@ class Worker:
         request = self._request(
             "next", limit=self._batch, wait=duration_text(wait), request=uuid.uuid4().hex
         )
-        is_endless = self._idle is None
-        timeout = math.inf if is_endless else self.cluster.timeout
+        timeout = math.inf if self._idle is None else self.cluster.timeout
+        attempts = Attempts(self.cluster, timeout, wait, token_wait=self.token_wait)
         try:
-            return await Attempts(self.cluster, timeout, wait, is_patient=is_endless).call(request)
+            return await attempts.call(request)
         except Denied as error:
             may_be_cut = wait > 0 and error.status == 403
             if not (may_be_cut and self.cluster.credentials.may_have_expired(error)):

@@ -842,6 +842,36 @@ const checks = {
     await jobs.return();
   },
 
+  async workers_with_idle_and_replies_wait_for_a_token() {
+    console.warn = () => {};
+    const issuer = newIssuer();
+    await weir.subscribe("s", "/a", { ackWait: 3e6 });
+    await weir.produceBatch("/a", numbers(2));
+    const faults = [assert.fail];
+    const user = new Weir(url, { token: () => (faults.pop() ?? issuer.token)(), timeout: 2000 });
+    const hang = () => new Promise(() => {});
+    for (const [options, fault] of [[{ idle: 30000 }, assert.fail], [{}, hang]]) {
+      for await (const job of user.work("s", options)) {
+        await issuer.revoke();
+        faults.push(fault);
+        await job.reply(job.text);
+        await job.ack();
+        break;
+      }
+    }
+    assert.deepEqual(await texts(weir.consume("/a/reply")), numbers(2));
+  },
+
+  async cancelled_produces_leave_nothing_that_keeps_the_program_alive() {
+    const user = new Weir(await listen(() => {}), { timeout: 1e9 });
+    const stops = numbers(6).map(() => new AbortController());
+    const calls = stops.map(({ signal }) => user.produce("/a", "", { signal }).catch(() => {}));
+    for (const [index, stop] of stops.entries()) {
+      stop.abort();
+      await calls[index];
+    }
+  },
+
   async the_detail_code_is_sent_or_found_in_released_texts() {
     for (const [problem, code] of [
       [{ detail: "this node needs a token", detail_code: "later" }, "later"],

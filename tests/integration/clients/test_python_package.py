@@ -10,6 +10,7 @@ import concurrent.futures
 import contextlib
 import dataclasses
 import fractions
+import gc
 import inspect
 import io
 import math
@@ -237,6 +238,7 @@ def mistakes_are_refused(folder):
     raises(TypeError, client.produce_batch, "/a", "text")
     raises(TypeError, client.update, "/a", lambda _: {"a": 1})
     raises(TypeError, client.put_blob, "video.mp4")
+    raises(TypeError, client.erase, "/a", before=False)
     raises(weir.NotFound, client.get, "9.1")
     large = bytes(20 << 20)
     expect_equal(raises(weir.BadRequest, client.produce, "/a", large).status, 413, "status")
@@ -645,6 +647,31 @@ def a_single_produce_takes_a_type_or_a_new_event(folder: str) -> None:
     expect_equal(found[0], ("/a", 1, {"a": "1", "type": "placed"}, None))
     expect_equal(found[1], ("/b", 2, {"a": "2", "b": "1", "type": "sent"}, first.id))
     expect_equal(next(client.work("paid")).text, "3", "the first job")
+
+
+@test
+def a_place_in_the_pool_comes_back_wherever_ctrl_c_strikes(folder: str) -> None:
+    client = weir.Weir(url_of(Server(folder)), timeout=2 * SLOWNESS, max_connections=1)
+    client.produce("/a")
+    steps = 0
+
+    def interrupt(_frame: object, event: str, _argument: object) -> None:
+        nonlocal steps
+        steps -= event in ("call", "c_return")  # there Python runs the handlers of signals
+        if steps == 0:
+            raise KeyboardInterrupt  # this also ends the profiling
+
+    with contextlib.redirect_stderr(io.StringIO()):  # Python reports interrupted destructors
+        for first in range(1, 10_000):
+            steps = first
+            with contextlib.suppress(KeyboardInterrupt):
+                sys.setprofile(interrupt)
+                client.produce("/a")
+                sys.setprofile(None)
+            if steps > 0:
+                break
+            gc.collect(0)
+            client.produce("/a")
 
 
 @test

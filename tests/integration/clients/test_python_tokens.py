@@ -2,6 +2,7 @@
 """The Python package asks its token function for a new token when a node refuses the old one."""
 
 import asyncio
+import contextlib
 import importlib.util
 import os
 import sys
@@ -9,7 +10,8 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from unittest import mock
 
-from harness.weir_test import ROOT, Failure, Server, expect, expect_equal, main, test, wait_until
+from harness.weir_test import ROOT, Failure, Process, Server
+from harness.weir_test import expect, expect_equal, main, test, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "clients", "python"))
 
@@ -147,6 +149,80 @@ def a_worker_goes_on_after_an_ack_without_a_token(folder: str) -> None:
     expect(function.call_count > 2, "the function was not called again")
     function.side_effect = issuer
     expect_equal(next(jobs).text, "2")
+
+
+@test
+def a_worker_with_idle_outlasts_a_failure_of_the_function(folder: str) -> None:
+    issuer = Issuer(folder)
+    issuer.admin.subscribe("mail", "/mail")
+    issuer.admin.produce("/mail", "x")
+    client = weir.Weir(issuer.url, token=mock.Mock(side_effect=[OSError, issuer()]))
+    expect_equal(next(client.work("mail", idle=30)).text, "x")
+    broken = weir.Weir(issuer.url, token=mock.Mock(side_effect=OSError), timeout=0.2)
+    expect("token function" in str(error_of(lambda: list(broken.work("mail", idle=0)))), "cause")
+
+
+@test
+def the_reply_of_an_endless_worker_waits_for_a_token(folder: str) -> None:
+    issuer = Issuer(folder)
+    issuer.admin.subscribe("mail", "/mail", ack_wait=3600)
+    issuer.admin.produce("/mail", "x")
+    function = mock.AsyncMock(side_effect=issuer)
+
+    async def hang_once() -> None:
+        function.side_effect = issuer
+        await asyncio.Future()
+
+    async def run() -> None:
+        async with weir.AsyncWeir(issuer.url, token=function, timeout=2) as client:
+            job = await anext(jobs := client.work("mail"))
+            issuer.revoke()
+            function.side_effect = hang_once
+            await job.reply("y")
+            await job.ack()
+            await jobs.aclose()
+
+    asyncio.run(run())
+    expect_equal([event.text for event in issuer.admin.consume("/mail/reply")], ["y"])
+
+
+@test
+def a_client_outlasts_an_event_loop_that_was_closed_while_the_function_hung(folder: str) -> None:
+    issuer = Issuer(folder)
+    function = mock.AsyncMock(side_effect=asyncio.Event().wait)
+    client = weir.AsyncWeir(issuer.url, token=function, timeout=20)
+
+    async def give_up() -> None:
+        tail = asyncio.ensure_future(anext(client.consume("/a", follow=True)))
+        while not function.called:
+            await asyncio.sleep(0)
+        tail.cancel()
+        await asyncio.wait([tail])
+
+    with contextlib.closing(asyncio.new_event_loop()) as loop:
+        loop.run_until_complete(give_up())
+    function.side_effect = issuer
+    asyncio.run(client.produce("/a"))
+
+
+ENDS_WITH_A_JOB = """
+import sys, weir
+url, admin, first, second = sys.argv[1:]
+jobs = weir.Weir(url, token=iter([first, second]).__next__).work("mail")
+next(jobs)
+weir.Weir(url, token=admin).remove_token("t1")
+"""
+
+
+@test
+def a_program_ends_although_its_last_job_needs_a_new_token(folder: str) -> None:
+    issuer = Issuer(folder)
+    issuer.admin.subscribe("mail", "/mail", ack_wait=3600)
+    issuer.admin.produce("/mail", "x")
+    admin = issuer.admin.add_token("second-admin", admin=True)["token"]
+    command = [sys.executable, "-c", ENDS_WITH_A_JOB, issuer.url, admin, issuer(), issuer()]
+    program = Process(command, env={"PYTHONPATH": os.path.join(ROOT, "clients", "python")})
+    expect_equal(program.wait(30), 0, "the exit status")
 
 
 @test
