@@ -16,20 +16,35 @@ import (
 	"unicode"
 )
 
-const forever = time.Duration(math.MaxInt64)
+const (
+	forever       = time.Duration(math.MaxInt64)
+	maxRetryAfter = 10 * time.Second
+)
 
 // After these refusals nothing is stored, and another node or a later attempt may succeed.
 var retryable = []string{
 	"busy", "disk_full", "no_leader", "not_member", "shutting_down", "slow", "wrong_cluster",
 }
 
+// A role says how a call uses its node.
+type role int
+
+const (
+	pooled role = iota // each attempt needs a place in the node's pool
+	urgent             // about leases, which must not end in the pool's queue
+	held               // the node holds its answer back on purpose, which is not silence
+)
+
 // A call is the series of attempts at one request.
 type call struct {
 	client  *Client
+	role    role
 	timeout time.Duration // since the start, or the last progress
-	silence time.Duration
+	silence time.Duration // in the first round
 	wait    time.Duration // for which a node may hold its answer back on purpose
 	once    bool          // give up as soon as the outcome is in doubt
+	patient bool          // outlast failures of the token function
+	lane    *place        // if set, it is released after the first attempt; see share.go
 
 	// afterDenial replaces a long poll whose token was refused. Otherwise the expiry of the next
 	// token during the poll would look like a second refusal.
@@ -38,43 +53,54 @@ type call struct {
 	start    time.Time
 	count    int // of failures
 	failures map[*node]error
-	inDoubt  bool // a failed attempt may have had its effect
+	inDoubt  bool          // a failed attempt may have had its effect
+	raised   time.Duration // replaces silence after a round with timeouts
 }
 
 func (c *Client) newCall(timeout time.Duration) *call {
-	return &call{
-		client:   c,
-		timeout:  timeout,
-		silence:  min(c.silence(), timeout/2),
-		start:    time.Now(),
-		failures: map[*node]error{},
-	}
+	return &call{client: c, timeout: timeout, silence: min(c.silence(), timeout/2), start: time.Now()}
 }
 
 // progressed gives the call its whole time again.
 func (c *call) progressed() {
-	c.start, c.count = time.Now(), 0
+	c.start, c.count, c.raised = time.Now(), 0, 0
 	clear(c.failures)
+}
+
+func (c *call) left() time.Duration {
+	return c.timeout - max(0, time.Since(c.start)-c.wait)
+}
+
+func (c *call) limits() limits {
+	l := uniformLimits(max(c.silence, c.raised))
+	if nodes := len(c.client.nodes); nodes > 1 && c.count < nodes {
+		l.connect = min(l.connect, maxFirstConnectTime)
+	}
+	if c.once {
+		l.answer = max(l.answer, c.left()) // there is no second attempt to save time for
+	}
+	l.answer = c.wait + min(l.answer, forever-c.wait)
+	return l
 }
 
 // do sends the request until a node answers, and decodes the JSON into result.
 func (c *call) do(ctx context.Context, r request, result any) error {
-	return c.send(ctx, r, func(x *exchange) error {
-		defer x.Close()
-		body, err := x.readAll()
-		if err != nil {
-			return err
-		}
-		return json.Unmarshal(body, result)
-	})
+	return c.send(ctx, r, func(x *exchange) error { return decodeAnswer(x, result) })
+}
+
+func decodeAnswer(x *exchange, result any) error {
+	defer x.Close()
+	body, err := x.readAll()
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, result)
 }
 
 // write is like do, for a request that only its key makes safe to repeat. risk describes an
 // unknown outcome of a request without a key.
 func (c *call) write(ctx context.Context, r request, risk string, result any) error {
-	if r.key == "" {
-		c.once, c.silence = true, c.timeout // there is no second attempt to save time for
-	}
+	c.once = r.key == ""
 	err := c.do(ctx, r, &receipt{result})
 	// An earlier attempt may still be stored, unless the version is already too high for it.
 	if err == nil || !c.inDoubt || refusalOf(err).versionPassed {
@@ -105,15 +131,13 @@ func (c *call) send(ctx context.Context, r request, accept func(*exchange) error
 	var refused *string // the token that the last attempt had, if it was refused
 	rechecked := false
 	for ctx.Err() == nil {
-		token, err := c.client.tokens.get(ctx, refused)
+		token, err := c.token(ctx, refused)
 		if err != nil {
 			return err
 		}
-		x, err := c.attempt(ctx, r, *token)
-		if err == nil {
-			if err = accept(x); err == nil {
-				return nil
-			}
+		x, err := c.attempt(ctx, r, *token, accept)
+		if x == nil || err == nil {
+			return err
 		}
 		mayRenew := refused == nil && c.client.tokens.fetch != nil
 		switch refusal := refusalOf(err); {
@@ -124,11 +148,9 @@ func (c *call) send(ctx context.Context, r request, accept func(*exchange) error
 			// If the token has expired during the request, the next attempt gets a 401.
 			rechecked, r = true, *cmp.Or(c.afterDenial, &r)
 			continue
-		case !x.sent.Load() || slices.Contains(retryable, refusal.Type):
-			// The attempt had no effect.
-		case refusal.Status != 0 && refusal.Status < 500, refusal.Status == http.StatusNotImplemented:
+		case effectOf(x, err) == refusedForGood:
 			return err
-		default:
+		case effectOf(x, err) == inDoubt:
 			c.inDoubt = true
 		}
 		refused, rechecked = nil, false
@@ -139,10 +161,82 @@ func (c *call) send(ctx context.Context, r request, accept func(*exchange) error
 	return ctx.Err()
 }
 
-// attempt sends the request to the current node. After an error, the exchange is closed.
-func (c *call) attempt(ctx context.Context, r request, token string) (*exchange, error) {
-	x := &exchange{node: c.client.current.Load(), silence: c.wait + min(c.silence, forever-c.wait)}
-	x, err := c.client.startInCluster(ctx, x, r, token)
+// An effect is what a failed attempt has done.
+type effect int
+
+const (
+	refusedForNow  effect = iota // nothing; another node or a later attempt may succeed
+	refusedForGood               // nothing; other nodes would refuse too
+	inDoubt
+)
+
+func effectOf(x *exchange, err error) effect {
+	switch refusal := refusalOf(err); {
+	case !x.sent.Load(), refusal.Status == http.StatusTooManyRequests,
+		slices.Contains(retryable, refusal.Type):
+		return refusedForNow
+	case refusal.Status != 0 && refusal.Status < 500, refusal.Status == http.StatusNotImplemented:
+		return refusedForGood
+	}
+	return inDoubt
+}
+
+// token returns a token other than refused, which may be nil.
+func (c *call) token(ctx context.Context, refused *string) (*string, error) {
+	if !c.patient {
+		return c.client.tokens.get(ctx, refused)
+	}
+	for round := 1; ; round++ {
+		token, err := c.client.tokens.getAside(ctx, refused, min(c.left(), c.client.timeout))
+		if err == nil || ctx.Err() != nil {
+			return token, cmp.Or(ctx.Err(), err)
+		}
+		// The function's error is left out, because it may quote a secret.
+		const text = "the token function has failed, or has not returned"
+		if c.left() <= 0 {
+			return nil, fmt.Errorf("%w (%s)", ErrUnavailable, text)
+		}
+		c.client.log.WarnContext(ctx, "weir: "+text+"; trying again")
+		if err := sleep(ctx, min(c.left(), pauseAfter(round))); err != nil {
+			return nil, err
+		}
+	}
+}
+
+// attempt sends the request to the current node, and passes a successful answer to accept. The
+// exchange is nil if the call has ended while it waited for a place in the pool.
+func (c *call) attempt(
+	ctx context.Context, r request, token string, accept func(*exchange) error,
+) (*exchange, error) {
+	defer c.lane.release()
+	n := c.client.choose(ctx)
+	for c.role == pooled {
+		own, err := c.client.await(ctx, n, &n.places, c.left())
+		if err == nil {
+			defer own.release()
+			break
+		}
+		if err == errNoPlace {
+			return nil, fmt.Errorf("%w (%s: %w)", ErrUnavailable, n.url, err)
+		}
+		if err != errMoved {
+			return nil, err
+		}
+		n = c.client.choose(ctx)
+	}
+	x, err := c.attemptAt(ctx, n, r, token)
+	if err == nil {
+		err = accept(x)
+	}
+	return x, err
+}
+
+// attemptAt sends the request to one node. After an error, the exchange is closed.
+func (c *call) attemptAt(ctx context.Context, n *node, r request, token string) (*exchange, error) {
+	if c.role != held {
+		n.expectAnswer()
+	}
+	x, err := c.client.startInCluster(ctx, &exchange{node: n, limits: c.limits()}, r, token)
 	if err == nil && x.response.StatusCode/100 == 2 {
 		return x, nil
 	}
@@ -151,6 +245,9 @@ func (c *call) attempt(ctx context.Context, r request, token string) (*exchange,
 		return x, err
 	}
 	body, err := x.readAll()
+	if x.response.StatusCode == http.StatusTooManyRequests {
+		return x, tooManyRequests(x.response.Header)
+	}
 	if err != nil {
 		return x, err
 	}
@@ -159,32 +256,50 @@ func (c *call) attempt(ctx context.Context, r request, token string) (*exchange,
 
 // failed moves on to the next node, after a pause if all have failed. An error ends the call.
 func (c *call) failed(ctx context.Context, n *node, cause error) error {
-	// A deadline counts against the node. Otherwise callers with short deadlines would never
-	// leave a silent one.
+	// A deadline counts against the node, so callers with short deadlines leave a silent one soon.
 	if !errors.Is(ctx.Err(), context.Canceled) {
 		c.client.leave(n)
 	}
 	if err := ctx.Err(); err != nil {
 		return err
 	}
-	if c.failures[n] == nil {
+	if last := c.failures[n]; last == nil || refusalOf(last).Status != refusalOf(cause).Status {
 		c.client.log.WarnContext(ctx, "weir: node failed", "node", n.url, "error", cause)
 	}
 	if c.once && c.inDoubt {
 		return fmt.Errorf("%s: %w", n.url, cause)
 	}
+	if c.failures == nil {
+		c.failures = map[*node]error{}
+	}
 	c.failures[n] = cause
 	c.count++
 	nodes := c.client.nodes
-	left := c.timeout - max(0, time.Since(c.start)-c.wait)
-	if left <= 0 || !slices.ContainsFunc(nodes, c.mayRecover) {
+	if c.left() <= 0 || !slices.ContainsFunc(nodes, c.mayRecover) {
 		return c.unavailable()
 	}
 	if c.count%len(nodes) != 0 {
 		return nil
 	}
-	pause := min(time.Second, 25*time.Millisecond<<min(c.count/len(nodes), 10))
-	return sleep(ctx, min(left, pause/2+rand.N(pause/2)))
+	return c.endRound(ctx)
+}
+
+// endRound pauses. If a node has timed out, the network may be slow, so the limits double.
+func (c *call) endRound(ctx context.Context) error {
+	pause, timedOut := pauseAfter(c.count/len(c.client.nodes)), false
+	for _, err := range c.failures {
+		pause, timedOut = max(pause, refusalOf(err).retryAfter), timedOut || isTimeout(err)
+	}
+	if timedOut {
+		c.raised = 2 * min(max(c.silence, c.raised), c.timeout/2, c.client.timeout/2)
+	}
+	return sleep(ctx, min(c.left(), pause))
+}
+
+// pauseAfter returns the pause after a failed round, which counts from 1.
+func pauseAfter(round int) time.Duration {
+	pause := min(time.Second, 25*time.Millisecond<<min(round, 10))
+	return pause/2 + rand.N(pause/2)
 }
 
 func (c *call) mayRecover(n *node) bool {

@@ -35,6 +35,10 @@ type Config struct {
 	// workers try for ever. A silent node is left after half of it, or 10 seconds at most.
 	Timeout time.Duration
 
+	// MaxConnections limits the requests under way at each node, 32 by default. Further calls wait
+	// for their turn, within Timeout. Tails and workers have their own connections.
+	MaxConnections int
+
 	// Cluster is the UUID of the only cluster that the client may use. The default is the first
 	// cluster that answers.
 	Cluster string
@@ -50,7 +54,10 @@ type Client struct {
 	cluster    atomic.Pointer[string]    // nil until the UUID is known
 	lastID     atomic.Pointer[string]    // the highest Weir-Last-Id; nil before the first write
 	nextSearch atomic.Pointer[time.Time] // for a better node; nil: at once
+	probeTime  atomic.Int64              // in that search, as a time.Duration
 	tokens     *tokenCache
+	sharing    sharing
+	backoffs   backoffs
 	timeout    time.Duration
 	log        *slog.Logger
 
@@ -67,10 +74,16 @@ func New(config Config) (*Client, error) {
 	if config.Timeout < 0 {
 		return nil, invalid("Config.Timeout must not be negative")
 	}
+	if config.MaxConnections < 0 {
+		return nil, invalid("Config.MaxConnections must not be negative")
+	}
 	c := &Client{
-		tokens:  &tokenCache{fetch: config.Token, lock: make(chan struct{}, 1)},
-		timeout: cmp.Or(config.Timeout, 30*time.Second),
-		log:     cmp.Or(config.Logger, slog.Default()),
+		backoffs: backoffs{byName: map[string]Delivery{}},
+		timeout:  cmp.Or(config.Timeout, 30*time.Second),
+		log:      cmp.Or(config.Logger, slog.Default()),
+	}
+	c.tokens = &tokenCache{
+		fetch: config.Token, timeout: c.timeout, log: c.log, lock: make(chan struct{}, 1),
 	}
 	if uuid := strings.ToLower(config.Cluster); uuid != "" {
 		if !uuidSyntax.MatchString(uuid) {
@@ -79,7 +92,7 @@ func New(config Config) (*Client, error) {
 		c.cluster.Store(&uuid)
 	}
 	for i, url := range config.URLs {
-		n, err := c.newNode(url, config.TLS)
+		n, err := c.newNode(url, config.TLS, cmp.Or(config.MaxConnections, 32))
 		if err != nil {
 			return nil, fmt.Errorf("%w (Config.URLs[%d])", err, i)
 		}
@@ -99,9 +112,29 @@ func (c *Client) Close() {
 	}
 }
 
+// choose returns the node for an attempt. A node's silence counts across calls, because callers
+// may cancel each of them before it times out.
+func (c *Client) choose(ctx context.Context) *node {
+	n := c.current.Load()
+	if n.next != n && n.silentFor() >= c.silence() && c.leave(n) {
+		c.log.WarnContext(ctx, "weir: node failed", "node", n.url, "error", errSilent)
+	}
+	return c.current.Load()
+}
+
 // leave moves on from a failed node, unless another goroutine has done so.
-func (c *Client) leave(n *node) {
-	c.current.CompareAndSwap(n, n.next)
+func (c *Client) leave(n *node) bool {
+	return c.move(n, n.next)
+}
+
+// move reports whether from was still the current node.
+func (c *Client) move(from, to *node) bool {
+	if c.current.Load() != from {
+		return false
+	}
+	to.clearSilence() // an attempt may have begun there just as the client left it
+	defer from.clearSilence()
+	return c.current.CompareAndSwap(from, to)
 }
 
 // remarks are the fields in which a node comments on a successful request.

@@ -158,7 +158,7 @@ func TestConcurrentCallsRenewTheTokenOnce(t *testing.T) {
 	for range callers {
 		go func() {
 			defer finished.Done()
-			_, err := client.Produce(background, "/a", nil)
+			_, err := client.Produce(background, "/a", nil, weir.WithKey("k")) // so that none is shared
 			equal(t, err, nil)
 		}()
 	}
@@ -288,7 +288,8 @@ func TestOldClusterNamesTheRemedy(t *testing.T) {
 	client := connect(t, weir.Config{},
 		inTurn(oldNode, refuse(501, "needs_upgrade"), refuse(400, "bad_request"), refuse(405, "method")))
 	for _, isOld := range []bool{true, true, false} {
-		err := client.Subscribe(background, weir.SubscriptionConfig{Name: "s"})
+		config := weir.SubscriptionConfig{Name: "s", Delivery: weir.Delivery{RetryDelay: time.Second}}
+		err := client.Subscribe(background, config)
 		equal(t, strings.Contains(fmt.Sprint(err), "NoDelay"), isOld)
 	}
 	err := client.UpdateSubscription(background, "s", weir.Delivery{Attempts: 1})

@@ -6,7 +6,9 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"strconv"
 	"strings"
+	"time"
 )
 
 // Test for these errors with [errors.Is].
@@ -68,6 +70,7 @@ type APIError struct {
 	lostLeases    []string
 	parameter     string // with "unknown_parameter"
 	tooOld        bool   // the status does not tell the cause
+	retryAfter    time.Duration
 }
 
 func (e *APIError) Error() string { return "weir: " + e.Detail }
@@ -105,6 +108,17 @@ func refusalOf(err error) *APIError {
 	refusal := new(APIError)
 	errors.As(err, &refusal)
 	return refusal
+}
+
+// tooManyRequests converts the status 429, which comes from a proxy that has passed nothing on.
+func tooManyRequests(header http.Header) *APIError {
+	seconds, _ := strconv.ParseUint(header.Get("Retry-After"), 10, 32) // a date counts as 0
+	return &APIError{
+		Status:     http.StatusTooManyRequests,
+		Detail:     "HTTP status 429, too many requests",
+		Part:       -1,
+		retryAfter: min(time.Duration(seconds)*time.Second, maxRetryAfter),
+	}
 }
 
 // parseProblem converts an error answer, or the error mark of a read.

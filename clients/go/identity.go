@@ -46,13 +46,13 @@ func (c *Client) startInCluster(
 	case named && status == http.StatusNotImplemented:
 		x.Close()
 		x.sent.Store(false)
-		if err := c.checkStatus(ctx, n); err != nil {
+		if err := c.checkStatus(ctx, n, x.limits); err != nil {
 			return x, err
 		}
-		x = &exchange{node: n, silence: x.silence}
+		x = &exchange{node: n, limits: x.limits}
 		return x, x.start(ctx, n.transport, r, r.header(token))
 	case uuid == nil && status < 300 && !n.legacy.Load():
-		_ = c.checkStatus(ctx, n) // the request has succeeded, and the next one asks again
+		_ = c.checkStatus(ctx, n, x.limits) // the request has succeeded, and the next one asks again
 	}
 	return x, nil
 }
@@ -68,15 +68,12 @@ func (c *Client) raiseLastID(found string) {
 }
 
 // checkStatus learns or compares the cluster of a legacy node, and marks the node as such.
-func (c *Client) checkStatus(ctx context.Context, n *node) error {
-	token, err := c.tokens.get(ctx, nil)
-	if err != nil {
-		return err
-	}
+func (c *Client) checkStatus(ctx context.Context, n *node, l limits) error {
+	l.answer = l.step
 	r := request{method: http.MethodGet, path: "/status"}
-	x := &exchange{node: n, silence: c.silence()}
+	x := &exchange{node: n, limits: l}
 	defer x.Close()
-	if err := x.start(ctx, n.probe, r, r.header(*token)); err != nil {
+	if err := x.start(ctx, n.probe, r, r.header(c.tokens.last())); err != nil {
 		return err
 	}
 	body, err := x.readAll()

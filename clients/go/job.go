@@ -18,6 +18,7 @@ type Job struct {
 
 	worker   *worker
 	lease    string
+	paced    bool                    // the subscription has a retry delay
 	released atomic.Bool             // the lease needs neither extension nor return
 	ctx      context.Context         // of the handler
 	cancel   context.CancelCauseFunc // called when the lease is lost
@@ -89,11 +90,14 @@ func failureParams(failure error) params {
 	return params{"reason": strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")}
 }
 
-func nackParams(failure error) params {
+func (j *Job) nackParams(failure error) params {
 	query := failureParams(failure)
 	var retry *retryError
 	if errors.As(failure, &retry) {
 		query["delay"] = formatDuration(retry.delay)
+	} else if !j.paced {
+		delay := j.worker.client.backoffs.after(j.worker.config.Subscription, j.Attempt)
+		query["delay"] = formatDuration(delay)
 	}
 	return query
 }

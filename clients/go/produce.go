@@ -5,11 +5,14 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 )
 
 // replicasWait is the time for which a node waits for other nodes' copies.
 const replicasWait = 5 * time.Second
+
+const plainRisk = "the events may have been stored; a key makes a retry safe"
 
 // Produced is the result of storing events.
 type Produced struct {
@@ -79,6 +82,12 @@ func WithReplicas(count int) ProduceOption {
 	return func(o *produceOptions) { o.replicas = count }
 }
 
+// isPlain reports whether there are no options but attributes.
+func (o produceOptions) isPlain() bool {
+	return o.key == "" && o.parent == "" && o.expect == "" && o.ttl == 0 && o.replicas == 0 &&
+		o.schedule == schedule{}
+}
+
 func collect(options []ProduceOption) produceOptions {
 	o := produceOptions{attributes: Attributes{}}
 	for _, option := range options {
@@ -91,10 +100,23 @@ func collect(options []ProduceOption) produceOptions {
 //
 // With a key, an expectation or a timer, it is sent again until a node answers, and is stored once.
 // Otherwise a lost answer is an [ErrUnknownOutcome].
+//
+// Concurrent calls with no options but attributes share requests. Each has its own outcome.
 func (c *Client) Produce(
 	ctx context.Context, namespace string, data []byte, options ...ProduceOption,
 ) (Produced, error) {
-	return c.store(ctx, namespace, request{body: bytes.Clone(data)}, collect(options))
+	o, call := collect(options), c.newCall(c.timeout)
+	if o.isPlain() && len(data) <= maxSharedData && strings.HasPrefix(namespace, "/") {
+		if _, err := o.attributes.pairs(); err != nil {
+			return Produced{}, err
+		}
+		event := NewEvent{Data: data, Namespace: namespace, Attributes: o.attributes}
+		if produced, err := call.share(ctx, event); err != errGoAlone {
+			return produced, err
+		}
+		defer call.lane.release() // in case there is no attempt
+	}
+	return call.store(ctx, namespace, request{body: bytes.Clone(data)}, o)
 }
 
 // ProduceBatch is like [Client.Produce], and stores all of the events or none.
@@ -109,11 +131,11 @@ func (c *Client) ProduceBatch(
 	if err != nil {
 		return Produced{}, err
 	}
-	return c.store(ctx, namespace, request{body: body, contentType: jsonLines}, o)
+	return c.newCall(c.timeout).store(ctx, namespace, request{body: body, contentType: jsonLines}, o)
 }
 
 // store completes a request that has only its content, and sends it.
-func (c *Client) store(
+func (c *call) store(
 	ctx context.Context, namespace string, r request, o produceOptions,
 ) (Produced, error) {
 	attributes, err := o.attributes.pairs()
@@ -134,20 +156,18 @@ func (c *Client) store(
 		"delay":     o.schedule.delay,
 		"at":        o.schedule.at,
 	}
-	call := c.newCall(c.timeout)
 	if o.replicas > 0 {
-		call.wait = replicasWait
+		c.role, c.wait = held, replicasWait
 	}
 	answer := struct {
 		Produced
 		remarks
 		Nodes int
 	}{Produced: Produced{Count: 1}, Nodes: o.replicas}
-	const risk = "the events may have been stored; a key makes a retry safe"
-	if err := call.write(ctx, r, risk, &answer); err != nil {
+	if err := c.write(ctx, r, plainRisk, &answer); err != nil {
 		return Produced{}, err
 	}
-	c.report(ctx, answer.remarks, namespace)
+	c.client.report(ctx, answer.remarks, namespace)
 	if answer.Nodes < o.replicas {
 		return answer.Produced, fmt.Errorf("%w: the events are stored, but so far on %d of %d nodes",
 			ErrNotReplicated, answer.Nodes, o.replicas)

@@ -85,8 +85,11 @@ type reader struct {
 func (r *reader) run(ctx context.Context) error {
 	config := &r.config
 	r.call.client.warnOfContradictions(ctx, config.Attributes)
+	if config.Follow || config.WaitFor != "" {
+		r.call.role = held
+	}
 	if config.Follow {
-		r.call.timeout = forever
+		r.call.timeout, r.call.patient = forever, true
 		r.call.wait = max(r.call.silence/2, 100*time.Millisecond) // between heartbeats
 	} else if config.Last > 0 { // a resumed read must not go on to newer events
 		config.Limit = min(cmp.Or(config.Limit, config.Last), config.Last)

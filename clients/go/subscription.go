@@ -1,8 +1,11 @@
 package weir
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -17,6 +20,9 @@ const (
 
 // Delivery holds the settings of a subscription that can be changed later. A zero field means the
 // default in [Client.Subscribe], and no change in [Client.UpdateSubscription].
+//
+// If a subscription has no retry delay, each worker applies the delays that its own client has
+// given, or else the defaults. So [NoDelay] reaches only the workers of that client.
 type Delivery struct {
 	Attempts      int           // park a job after this many failures; 10 by default
 	AckWait       time.Duration // the duration of a lease; 30 seconds by default
@@ -59,6 +65,10 @@ type SubscriptionConfig struct {
 	GroupKey string
 
 	Delivery Delivery
+
+	// Update applies the fields of Delivery that are not zero to an existing subscription, where a
+	// difference would otherwise be an [ErrConflict]. Other differences still are.
+	Update bool
 }
 
 func subscriptionPath(name string) string {
@@ -68,43 +78,121 @@ func subscriptionPath(name string) string {
 // Subscribe creates a durable subscription unless it exists, so a program can call it at each
 // start. It returns [ErrConflict] if the subscription has another definition.
 //
-// While a node runs weir 1.0.0, RetryDelay must be [NoDelay].
+// While a node runs weir 1.0.0, RetryDelay must be 0 or [NoDelay].
 func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error {
-	query := config.Delivery.params()
+	query := params{
+		"namespace": config.Patterns,
+		"from":      config.From,
+		"since":     config.Since,
+		"group-key": config.GroupKey,
+	}
+	if config.Stable {
+		query["order"] = "stable"
+	}
 	if err := query.addSelection(config.Attributes, config.AnyAttributes); err != nil {
 		return err
 	}
 	c.warnOfContradictions(ctx, config.Attributes)
-	switch config.Delivery.RetryDelay {
-	case 0:
-		query["retry-delay"] = time.Second
-	case NoDelay:
-		delete(query, "retry-delay") // it is the nodes' default, and older nodes refuse the name
+	var err error
+	if config.Update {
+		err = c.subscribeAndUpdate(ctx, config.Name, query, config.Delivery)
+	} else {
+		_, err = c.putSubscription(ctx, config.Name, query, config.Delivery)
 	}
-	query["namespace"] = config.Patterns
-	query["from"], query["since"] = config.From, config.Since
-	query["group-key"] = config.GroupKey
-	if config.Stable {
-		query["order"] = "stable"
-	}
-	r := request{method: http.MethodPut, path: subscriptionPath(config.Name), query: query}
-	err := c.newCall(c.timeout).do(ctx, r, &struct{}{})
-	if len(config.AnyAttributes) > 0 {
-		return err // only an upgrade helps with an old node
-	}
-	refusal := refusalOf(err)
-	if strings.HasPrefix(refusal.parameter, "retry-delay") ||
-		(refusal.Type == "needs_upgrade" && config.Delivery.RetryDelay != NoDelay) {
-		return fmt.Errorf("%w; upgrade weir on all nodes, or set RetryDelay to weir.NoDelay "+
-			"and no RetryDelayMax", err)
+	switch refusal := refusalOf(err); {
+	case err == nil:
+		c.backoffs.remember(config.Name, config.Delivery)
+	case refusal.Type == "exists" && !config.Update:
+		return fmt.Errorf("%w; to change attempts, ack wait, concurrency or retry delays, "+
+			"pass SubscriptionConfig.Update", err)
+	case len(config.AnyAttributes) > 0: // only an upgrade helps with an old node
+	case strings.HasPrefix(refusal.parameter, "retry-delay"),
+		refusal.Type == "needs_upgrade" && config.Delivery.RetryDelay > 0:
+		return fmt.Errorf("%w; upgrade weir on all nodes, or set RetryDelay to 0 or weir.NoDelay", err)
 	}
 	return err
+}
+
+// wireDelivery holds the settings in a node's description of a subscription.
+type wireDelivery struct {
+	Attempts, Concurrency int
+
+	AckWait       int64 `json:"ack_wait_ms"`
+	RetryDelay    int64 `json:"retry_delay_ms"`
+	RetryDelayMax int64 `json:"retry_delay_max_ms"`
+}
+
+// changesTo returns the fields of wanted that differ.
+func (w wireDelivery) changesTo(wanted Delivery) Delivery {
+	if max(0, wanted.Attempts) == w.Attempts && wanted.Attempts >= Unlimited {
+		wanted.Attempts = 0
+	}
+	if wanted.Concurrency == w.Concurrency {
+		wanted.Concurrency = 0
+	}
+	if milliseconds(wanted.AckWait) == w.AckWait {
+		wanted.AckWait = 0
+	}
+	hasDelay := wanted.RetryDelay > 0 || (wanted.RetryDelay == 0 && w.RetryDelay > 0)
+	if !hasDelay || milliseconds(wanted.RetryDelayMax) == w.RetryDelayMax {
+		wanted.RetryDelayMax = 0
+	}
+	if milliseconds(wanted.RetryDelay) == w.RetryDelay { // NoDelay rounds to 0
+		wanted.RetryDelay = 0
+	}
+	return wanted
+}
+
+func (c *Client) putSubscription(
+	ctx context.Context, name string, definition params, d Delivery,
+) (present wireDelivery, err error) {
+	if d.RetryDelay == 0 || d.RetryDelay == NoDelay {
+		d.RetryDelay, d.RetryDelayMax = 0, 0 // the nodes' default, and older nodes refuse the names
+	}
+	r := request{method: http.MethodPut, path: subscriptionPath(name), query: d.params()}
+	maps.Copy(r.query, definition)
+	err = c.newCall(c.timeout).do(ctx, r, &present)
+	return present, err
+}
+
+// subscribeAndUpdate changes the settings only after the node has confirmed that the rest of the
+// definition is the same.
+func (c *Client) subscribeAndUpdate(
+	ctx context.Context, name string, definition params, wanted Delivery,
+) error {
+	present, err := c.putSubscription(ctx, name, definition, wanted)
+	if refusalOf(err).Type == "exists" {
+		same := wanted // if it was deleted in the meantime
+		show := request{method: http.MethodGet, path: subscriptionPath(name)}
+		if err := c.newCall(c.timeout).do(ctx, show, &present); err == nil {
+			same = Delivery{ // without delays, a PUT does not compare them
+				Attempts:    cmp.Or(present.Attempts, Unlimited),
+				AckWait:     time.Duration(present.AckWait) * time.Millisecond,
+				Concurrency: present.Concurrency,
+			}
+		} else if !errors.Is(err, ErrNotFound) {
+			return err
+		}
+		present, err = c.putSubscription(ctx, name, definition, same)
+	}
+	if err != nil {
+		return err
+	}
+	// Even a PUT that succeeds does not compare the settings that were changed after the creation.
+	if change := present.changesTo(wanted); change != (Delivery{}) {
+		return c.patchSubscription(ctx, name, change.params())
+	}
+	return nil
 }
 
 // UpdateSubscription changes the settings that are not zero. The position, the leases and the
 // counts of attempts stay. After any error, it is safe to repeat.
 func (c *Client) UpdateSubscription(ctx context.Context, name string, change Delivery) error {
-	return c.patchSubscription(ctx, name, change.params())
+	err := c.patchSubscription(ctx, name, change.params())
+	if err == nil {
+		c.backoffs.remember(name, change)
+	}
+	return err
 }
 
 // PauseSubscription stops the deliveries. The workers stay connected, and finish their jobs.

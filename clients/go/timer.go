@@ -63,7 +63,11 @@ func (c *Client) Timers(ctx context.Context, config TimersConfig) iter.Seq2[Time
 				Next   string
 			}
 			r := request{method: http.MethodGet, path: "/timers", query: query}
-			if err := c.newCall(c.timeout).do(ctx, r, &page); err != nil {
+			call := c.newCall(c.timeout)
+			if config.WaitFor != "" {
+				call.role = held
+			}
+			if err := call.do(ctx, r, &page); err != nil {
 				yield(Timer{}, explainUnknownPath(err))
 				return
 			}

@@ -70,10 +70,11 @@ type worker struct {
 }
 
 type wireJobs struct {
-	AckWaitMillis int64 `json:"ack_wait_ms"`
-	Gone          *wireRemoval
-	Reach         *int
-	Events        []struct {
+	AckWaitMillis    int64 `json:"ack_wait_ms"`
+	RetryDelayMillis int64 `json:"retry_delay_ms"`
+	Gone             *wireRemoval
+	Reach            *int
+	Events           []struct {
 		wireEvent
 		Attempt int
 		Lease   string
@@ -93,9 +94,9 @@ func (w *worker) fetch(ctx context.Context, wait time.Duration) ([]*Job, time.Du
 	poll := w.request("next", params{"limit": w.config.Batch, "request": id, "wait": wait})
 	immediate := w.request("next", params{"limit": w.config.Batch, "request": id})
 	call := w.client.newCall(w.client.timeout)
-	call.wait, call.afterDenial = wait, &immediate
+	call.role, call.wait, call.afterDenial = held, wait, &immediate
 	if w.config.Idle == 0 {
-		call.timeout = forever
+		call.timeout, call.patient = forever, true
 	}
 	var answer wireJobs
 	err := call.do(ctx, poll, &answer)
@@ -118,6 +119,7 @@ func (w *worker) fetch(ctx context.Context, wait time.Duration) ([]*Job, time.Du
 	var jobs []*Job
 	for _, leased := range answer.Events {
 		job := &Job{Event: leased.event(), Attempt: leased.Attempt, worker: w, lease: leased.Lease}
+		job.paced = answer.RetryDelayMillis > 0
 		job.ctx, job.cancel = context.WithCancelCause(ctx)
 		jobs = append(jobs, job)
 	}
@@ -167,7 +169,7 @@ func (w *worker) run(ctx context.Context, job *Job) (err error) {
 			// The stop has interrupted the job, so it goes back with the rest of the batch.
 		default:
 			w.warn(ctx, "job failed", "id", job.ID, "attempt", job.Attempt, "error", failure)
-			err = w.settle(ctx, "nack", nackParams(failure), job)
+			err = w.settle(ctx, "nack", job.nackParams(failure), job)
 		}
 	}()
 	failure = w.handle(job.ctx, job)
@@ -224,7 +226,9 @@ func (w *worker) post(
 	}
 	r := w.request(verb, query)
 	r.body, _ = json.Marshal(map[string][]string{"leases": leases}) // strings cannot fail
-	return w.client.newCall(timeout).do(ctx, r, &struct{}{})
+	call := w.client.newCall(timeout)
+	call.role, call.patient = urgent, true
+	return call.do(ctx, r, &struct{}{})
 }
 
 func (w *worker) warn(ctx context.Context, message string, args ...any) {

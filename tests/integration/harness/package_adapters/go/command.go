@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync"
 	"time"
 
 	"weir.invalid/weir"
@@ -34,11 +35,13 @@ type command struct {
 
 	ID, Pattern, Cancel, Park string
 	At                        *time.Time
-	Paused                    bool
+	Paused, Update            bool
+	Callers                   [][]command
 
 	AnyAttributes attributes `json:"any_attributes"`
 	PerMinute     int        `json:"per_minute"`
 	StopAfter     int        `json:"stop_after"`
+	CancelAfter   *seconds   `json:"cancel_after"`
 	AckWait       seconds    `json:"ack_wait"`
 	RetryDelay    *seconds   `json:"retry_delay"`
 	RetryDelayMax seconds    `json:"retry_delay_max"`
@@ -73,11 +76,9 @@ func (a attributes) converted() weir.Attributes {
 func (c command) run(ctx context.Context) (any, error) {
 	switch c.Do {
 	case "produce":
-		p, err := c.client.Produce(ctx, c.Namespace, c.events()[0].Data, c.options()...)
-		number := orNull(p.Number, p.Number != 0)
-		return object{
-			"id": p.ID, "number": number, "repeated": p.Repeated, "timer": p.Timer, "due": p.Due,
-		}, err
+		return c.produce(ctx)
+	case "produce_many":
+		return c.produceMany(ctx), nil
 	case "produce_batch":
 		p, err := c.client.ProduceBatch(ctx, c.Namespace, c.events(), c.options()...)
 		return object{"id": p.ID, "count": p.Count}, err
@@ -96,7 +97,7 @@ func (c command) run(ctx context.Context) (any, error) {
 		return c.transact(ctx)
 	case "subscribe":
 		return nil, c.client.Subscribe(ctx, weir.SubscriptionConfig{
-			Name: c.Name, Patterns: c.Patterns, Delivery: c.delivery(),
+			Name: c.Name, Patterns: c.Patterns, Delivery: c.delivery(), Update: c.Update,
 			Attributes: c.Attributes.converted(), AnyAttributes: c.AnyAttributes.converted(),
 		})
 	case "pause":
@@ -126,6 +127,48 @@ func (c command) run(ctx context.Context) (any, error) {
 		return c.benchRead(ctx)
 	}
 	panic("unknown command " + c.Do)
+}
+
+func (c command) produce(ctx context.Context) (object, error) {
+	if c.CancelAfter != nil {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithCancel(ctx) // a deadline would count against the node
+		defer cancel()
+		defer time.AfterFunc(c.CancelAfter.duration(), cancel).Stop()
+	}
+	p, err := c.client.Produce(ctx, c.Namespace, c.events()[0].Data, c.options()...)
+	if err != nil && ctx.Err() != nil {
+		return object{"cancelled": true}, nil
+	}
+	number := orNull(p.Number, p.Number != 0)
+	return object{
+		"id": p.ID, "number": number, "repeated": p.Repeated, "timer": p.Timer, "due": p.Due,
+	}, err
+}
+
+func (c command) produceMany(ctx context.Context) [][]object {
+	results := make([][]object, len(c.Callers))
+	var running sync.WaitGroup
+	running.Add(len(c.Callers))
+	for i, events := range c.Callers {
+		go func() {
+			defer running.Done()
+			results[i] = []object{}
+			for _, event := range events {
+				event.client = c.client
+				result, err := event.produce(ctx)
+				if err != nil {
+					result = object{"error": describe(err)["error"], "detail": err.Error()}
+				} else if id, ok := result["id"]; ok {
+					result = object{"id": id}
+				}
+				results[i] = append(results[i], result)
+			}
+		}()
+	}
+	say(object{"item": object{"started": true}})
+	running.Wait()
+	return results
 }
 
 func rowOf(t weir.Timer) object {

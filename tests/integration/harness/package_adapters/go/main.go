@@ -9,9 +9,13 @@ import (
 	"crypto/x509"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"log"
 	"os"
+	"strconv"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"weir.invalid/weir"
@@ -32,6 +36,27 @@ func say(line object) {
 	must(os.Stdout.Write(append(must(json.Marshal(line)), '\n')))
 }
 
+// tokenFrom returns a function that reads the token from a file, which may also say fail or hang.
+func tokenFrom(path string) weir.TokenFunc {
+	var running atomic.Bool
+	return func(ctx context.Context) (string, error) {
+		if running.Swap(true) {
+			log.Fatal("two invocations of the token function overlap")
+		}
+		defer running.Store(false)
+		token, err := os.ReadFile(path)
+		switch strings.TrimSpace(string(token)) {
+		case "fail":
+			return "", errors.New("the file says fail")
+		case "hang":
+			fmt.Fprintln(os.Stderr, "token function hangs")
+			<-ctx.Done()
+			return "", ctx.Err()
+		}
+		return string(token), err
+	}
+}
+
 func configure() weir.Config {
 	config := weir.Config{
 		URLs:    os.Args[1:],
@@ -42,10 +67,10 @@ func configure() weir.Config {
 		config.Token = weir.StaticToken(token)
 	}
 	if path := os.Getenv("ADAPTER_TOKEN_FILE"); path != "" {
-		config.Token = func(context.Context) (string, error) {
-			token, err := os.ReadFile(path)
-			return string(token), err
-		}
+		config.Token = tokenFrom(path)
+	}
+	if most := os.Getenv("ADAPTER_MAX_CONNECTIONS"); most != "" {
+		config.MaxConnections = must(strconv.Atoi(most))
 	}
 	if path := os.Getenv("ADAPTER_CA"); path != "" {
 		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
