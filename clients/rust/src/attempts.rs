@@ -1,27 +1,26 @@
-//! Chooses the node for a request, and decides whether a failed request may be sent again.
+//! Sends a request to the nodes in turn, and decides whether it may be sent again after a failure.
 
 use std::collections::BTreeMap;
+use std::mem;
 use std::sync::Arc;
-use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hyper::header::AUTHORIZATION;
-use hyper::{HeaderMap, Method};
 use ring::rand::SystemRandom;
 use serde::de::DeserializeOwned;
-use tokio::time::{Instant, sleep};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::JoinHandle;
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::client::Cluster;
+use crate::connection::Limits;
 use crate::http::{Answer, Failure, Request};
-use crate::subscription::path_of;
 use crate::token::{Bearer, Token};
 use crate::{Client, Error, ErrorKind, Result};
 
-const SILENCE_MAX: Duration = Duration::from_secs(10);
+/// For the TCP handshake, while other nodes are untried.
+const FIRST_CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
-const PROBE_TIME: Duration = Duration::from_secs(2);
-const SEARCH_PAUSE: Duration = Duration::from_secs(5);
 
 fn random<const N: usize>() -> [u8; N] {
     ring::rand::generate(&SystemRandom::new()).expect("the system has random numbers").expose()
@@ -36,18 +35,38 @@ pub(crate) fn jitter(most: Duration) -> Duration {
     most * u8::from_ne_bytes(random()).into() / u8::MAX.into()
 }
 
+/// Returns the pause after a failed round, which counts from 1.
+fn pause_after(round: usize) -> Duration {
+    let pause = PAUSE_MAX.min(PAUSE_MIN * (1 << round.min(10)));
+    pause - jitter(pause / 2)
+}
+
+/// How a request uses its node.
+#[derive(Clone, Copy, PartialEq)]
+enum Role {
+    /// Each attempt needs a place in the node's pool.
+    Pooled,
+    /// It is about leases, which must not end in the pool's queue.
+    Lease,
+    /// The node holds its answer back on purpose, for up to this time. That is not silence.
+    Held(Duration),
+}
+
 /// The attempts at one request. They end `timeout` after the start or the last `reset`.
 pub(crate) struct Attempts {
-    cluster: Arc<Cluster>,
+    pub cluster: Arc<Cluster>,
+    /// A [lane](crate::sharing), which the first attempt gives back.
+    pub lane: Option<OwnedSemaphorePermit>,
+    role: Role,
     timeout: Duration,
-    /// The time that one node has for its answer.
-    pub silence: Duration,
+    /// The time that one node has for its next bytes.
+    silence: Duration,
     started: Instant,
     /// The index of the node of the last attempt.
     node: usize,
     count: usize,
-    /// The last failure of each node, and whether it is hopeless.
-    failures: BTreeMap<usize, (String, bool)>,
+    /// The last failure of each node.
+    failures: BTreeMap<usize, Failure>,
     is_repeatable: bool,
     /// An attempt may have had its effect.
     is_in_doubt: bool,
@@ -58,11 +77,14 @@ impl Attempts {
         Self::within(client, client.0.timeout)
     }
 
+    /// With `Duration::MAX`, the attempts also outlast failures of the token function.
     pub fn within(client: &Client, timeout: Duration) -> Self {
         Self {
             cluster: Arc::clone(&client.0),
+            lane: None,
+            role: Role::Pooled,
             timeout,
-            silence: SILENCE_MAX.min(timeout.min(client.0.timeout) / 2),
+            silence: client.0.silence().min(timeout / 2),
             started: Instant::now(),
             node: 0,
             count: 0,
@@ -72,54 +94,57 @@ impl Attempts {
         }
     }
 
+    /// Within their time, these attempts outlast failures of the token function.
+    pub fn for_leases(client: &Client, timeout: Duration) -> Self {
+        Self { role: Role::Lease, ..Self::within(client, timeout) }
+    }
+
     /// Allows for a node that holds its answer back on purpose.
-    pub fn waiting(mut self, wait: Duration) -> Self {
-        self.timeout = self.timeout.saturating_add(wait);
-        self.silence += wait;
-        self
+    pub fn waiting(self, wait: Duration) -> Self {
+        Self { role: Role::Held(wait), ..self }
+    }
+
+    /// Makes the attempts at a read, which may wait for a cursor.
+    pub fn for_read(client: &Client, request: &Request) -> Self {
+        let attempts = Self::new(client);
+        if request.has_any(&["wait-for"]) { attempts.waiting(Duration::ZERO) } else { attempts }
     }
 
     pub fn reset(&mut self) {
         self.started = Instant::now();
+        self.silence = self.cluster.silence().min(self.timeout / 2);
         self.count = 0;
         self.failures.clear();
     }
 
+    fn wait(&self) -> Duration {
+        if let Role::Held(wait) = self.role { wait } else { Duration::ZERO }
+    }
+
+    pub fn left(&self) -> Duration {
+        self.timeout.saturating_sub(self.started.elapsed().saturating_sub(self.wait()))
+    }
+
+    pub fn limits(&self) -> Limits {
+        let mut limits = Limits::uniform(self.silence);
+        if self.cluster.nodes.len() > self.count.max(1) {
+            limits.connect = limits.connect.min(FIRST_CONNECT_TIME_MAX);
+        }
+        limits.answer = limits.answer.saturating_add(self.wait());
+        limits
+    }
+
     /// Returns a successful answer, whose body the caller reads.
     pub async fn open(&mut self, request: &mut Request) -> Result<Answer> {
-        let is_renewable = matches!(self.cluster.token, Token::Renewable { .. });
-        let mut refused = None;
-        loop {
-            let bearer = self.cluster.token.get(refused.as_ref(), self.cluster.timeout).await?;
-            self.node = self.cluster.current.load(Relaxed);
-            match self.attempt(request, bearer.as_ref()).await {
-                Ok(answer) => return Ok(answer),
-                Err(Failure::Final(error))
-                    if error.status() == Some(401) && is_renewable && refused.is_none() =>
-                {
-                    refused = bearer;
-                }
-                // A token that expires during a long poll gets 403. The repeat then gets 401.
-                Err(Failure::Final(error))
-                    if error.status() == Some(403) && request.has_any(&["wait"]) =>
-                {
-                    refused = None;
-                    request.remove(&["wait"]);
-                }
-                Err(failure) => {
-                    refused = None;
-                    self.failed(failure).await?;
-                }
-            }
-        }
+        self.send(request, false).await
     }
 
     /// Sends a request that is safe to repeat.
     pub async fn call<T: DeserializeOwned>(&mut self, mut request: Request) -> Result<T> {
         loop {
-            match self.open(&mut request).await?.json().await {
+            match serde_json::from_slice(&self.send(&mut request, true).await?.whole) {
                 Ok(value) => return Ok(value),
-                Err(failure) => self.failed(failure).await?,
+                Err(error) => self.failed(error.into()).await?,
             }
         }
     }
@@ -131,11 +156,9 @@ impl Attempts {
         key: Option<String>,
         doubt: &str,
     ) -> Result<T> {
-        if let Some(key) = &key {
-            request.set_key(key)?;
-        } else {
-            self.is_repeatable = false;
-            self.silence = self.timeout; // there is no second attempt to save time for
+        match &key {
+            Some(key) => request.set_key(key)?,
+            None => self.is_repeatable = false,
         }
         self.call(request).await.map_err(|error| {
             // An earlier attempt may still be stored, unless the version is too high for it now.
@@ -150,85 +173,186 @@ impl Attempts {
         })
     }
 
-    async fn attempt(&self, request: &Request, bearer: Option<&Bearer>) -> Result<Answer, Failure> {
-        let node = &self.cluster.nodes[self.node];
-        let headers = bearer.map(|value| (AUTHORIZATION, (**value).clone())).into_iter().collect();
-        let mut answer = self.cluster.identity.send(node, request, &headers, self.silence).await?;
-        match answer.status {
-            200..300 => Ok(answer),
-            status => Err(Error::from_answer(Some(status), &answer.bytes().await?).into()),
-        }
-    }
-
-    /// Changes to a node that reaches more members than a node that is cut off has said.
-    /// That node must know the subscription.
-    pub async fn find_better_node(&self, reach: Option<u32>, subscription: Option<&str>) -> bool {
-        let Cluster { nodes, current, identity, next_search, .. } = &*self.cluster;
-        let is_due = nodes.len() > 1 && Instant::now() >= *next_search.lock().unwrap();
-        let Some(reach) = reach.filter(|_| is_due) else { return false };
-        let mut request = Request::new(Method::GET, "/readyz");
-        request.set("read", true);
-        request.set("reach", reach.saturating_add(1));
-        for (index, node) in nodes.iter().enumerate() {
-            let answer = identity.send(node, &request, &HeaderMap::new(), PROBE_TIME).await;
-            if answer.is_ok_and(|answer| answer.status == 200)
-                && self.knows(index, subscription).await
-            {
-                current.store(index, Relaxed);
-                return true;
+    async fn send(&mut self, request: &mut Request, reads_whole: bool) -> Result<Answer> {
+        let is_renewable = matches!(self.cluster.token, Token::Renewable(_));
+        let (mut refused, mut has_rechecked) = (None, false);
+        loop {
+            let bearer = self.token(refused.as_ref()).await?;
+            let error = match self.attempt(request, bearer.clone(), reads_whole).await {
+                Ok(answer) => return Ok(answer),
+                Err(Failure::Final(error)) => error,
+                Err(failure) => {
+                    (refused, has_rechecked) = (None, false);
+                    self.failed(failure).await?;
+                    continue;
+                }
+            };
+            let may_renew = is_renewable && refused.is_none();
+            match error.status() {
+                Some(401) if may_renew => refused = bearer,
+                // A token that expires during a request gets 403. The repeat then gets 401.
+                Some(403) if request.has_any(&["wait"]) => {
+                    refused = None;
+                    request.remove(&["wait"]);
+                }
+                Some(403) if is_renewable && self.is_repeatable && !has_rechecked => {
+                    (refused, has_rechecked) = (None, true);
+                }
+                _ => return Err(error),
             }
         }
-        *next_search.lock().unwrap() = Instant::now() + SEARCH_PAUSE;
-        false
     }
 
-    async fn knows(&self, node: usize, subscription: Option<&str>) -> bool {
-        let Some(name) = subscription else { return true };
-        let Cluster { nodes, identity, token, timeout, .. } = &*self.cluster;
-        let Ok(bearer) = token.get(None, *timeout).await else { return false };
-        let headers = bearer.map(|value| (AUTHORIZATION, (*value).clone())).into_iter().collect();
-        let request = Request::new(Method::GET, path_of(name));
-        let answer = identity.send(&nodes[node], &request, &headers, PROBE_TIME).await;
-        answer.is_ok_and(|answer| answer.status == 200)
+    /// Returns a token other than `refused`.
+    pub async fn token(&self, refused: Option<&Bearer>) -> Result<Option<Bearer>> {
+        if let Some(bearer) = self.cluster.token.cached(refused) {
+            return Ok(bearer);
+        }
+        if self.role != Role::Lease && self.timeout != Duration::MAX {
+            return self.cluster.token.get(refused, self.cluster.timeout).await;
+        }
+        for round in 1.. {
+            // The task may outlive this call, so that a late token is kept.
+            let (cluster, refused) = (Arc::clone(&self.cluster), refused.cloned());
+            let getting = async move { cluster.token.get(refused.as_ref(), cluster.timeout).await };
+            match timeout(self.left().min(self.cluster.timeout), tokio::spawn(getting)).await {
+                Ok(Ok(Ok(bearer))) => return Ok(bearer),
+                Ok(Err(error)) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+                _ if self.left().is_zero() => break,
+                // The function's error is left out, because it may quote a secret.
+                _ => tracing::warn!("the token function has failed or not returned; trying again"),
+            }
+            sleep(self.left().min(pause_after(round))).await;
+        }
+        Err(Error::new(ErrorKind::Unavailable, "the token function has failed or not returned"))
+    }
+
+    async fn attempt(
+        &mut self,
+        request: &Request,
+        bearer: Option<Bearer>,
+        reads_whole: bool,
+    ) -> Result<Answer, Failure> {
+        let (cluster, request, role) = (Arc::clone(&self.cluster), request.clone(), self.role);
+        let (lane, mut limits, is_repeatable) =
+            (self.lane.take(), self.limits(), self.is_repeatable);
+        let (left, wait, began) = (self.left(), self.wait(), Instant::now());
+        let attempt = async move {
+            let _lane = lane;
+            let (index, _place) = match role {
+                Role::Pooled => {
+                    timeout(left, cluster.take_place()).await.map(|(i, p)| (i, Some(p)))
+                }
+                _ => Ok((cluster.choose(), None)),
+            }
+            .ok()?;
+            if !is_repeatable {
+                // There is no second attempt to save time for.
+                let rest = left.saturating_sub(began.elapsed());
+                limits.answer = limits.answer.max(rest.saturating_add(wait));
+            }
+            if !matches!(role, Role::Held(_)) {
+                cluster.nodes[index].expect_answer();
+            }
+            let answer = cluster.exchange(index, &request, bearer.as_ref(), limits, reads_whole);
+            Some((index, answer.await))
+        };
+        let outcome = if role == Role::Pooled {
+            // In a task, the attempt gives its place back even if the caller stops polling it, as
+            // `buffered` does while the body of its loop waits for another call.
+            let mut task = Aborting(tokio::spawn(attempt));
+            (&mut task.0).await.map_err(|_| Failure::Broken("the runtime has ended".into()))?
+        } else {
+            attempt.await
+        };
+        let (index, result) = outcome.ok_or_else(|| Failure::Final(no_place()))?;
+        self.node = index;
+        result
     }
 
     /// Moves on to the next node, after a pause if all have failed; or gives up.
     pub async fn failed(&mut self, failure: Failure) -> Result<()> {
-        self.is_in_doubt |= matches!(failure, Failure::Broken(_));
-        let (cause, is_hopeless) = match failure {
-            Failure::Final(error) => return Err(error),
-            Failure::Hopeless(cause) => (cause, true),
-            Failure::Refused(cause) | Failure::Broken(cause) => (cause, false),
-        };
-        let Cluster { nodes, current, .. } = &*self.cluster;
-        if !self.failures.contains_key(&self.node) {
-            tracing::warn!(node = nodes[self.node].url, cause, "a node has failed");
+        if let Failure::Final(error) = failure {
+            return Err(error);
         }
-        self.failures.insert(self.node, (cause, is_hopeless));
+        self.is_in_doubt |= failure.is_in_doubt();
+        let nodes = &self.cluster.nodes;
+        if self.failures.get(&self.node).map(mem::discriminant) != Some(mem::discriminant(&failure))
+        {
+            tracing::warn!(node = nodes[self.node].url, cause = %failure, "a node has failed");
+        }
+        self.failures.insert(self.node, failure);
         self.count += 1;
-        // A concurrent call may have moved on already.
-        let _ =
-            current.compare_exchange(self.node, (self.node + 1) % nodes.len(), Relaxed, Relaxed);
+        self.cluster.leave(self.node);
 
-        let left = self.timeout.saturating_sub(self.started.elapsed());
-        let hopeless = self.failures.values().filter(|(_, is_hopeless)| *is_hopeless).count();
-        if left.is_zero() || hopeless == nodes.len() || (self.is_in_doubt && !self.is_repeatable) {
+        let hopeless = self.failures.values().filter(|each| matches!(each, Failure::Hopeless(_)));
+        if self.left().is_zero()
+            || hopeless.count() == nodes.len()
+            || (self.is_in_doubt && !self.is_repeatable)
+        {
             return Err(self.unavailable());
         }
         if self.count.is_multiple_of(nodes.len()) {
-            let pause = PAUSE_MAX.min(PAUSE_MIN * (1 << (self.count / nodes.len()).min(10)));
-            sleep(left.min(pause - jitter(pause / 2))).await;
+            self.end_round().await;
         }
         Ok(())
+    }
+
+    /// Pauses. If a node has timed out, the network may be slow, so the limits double.
+    async fn end_round(&mut self) {
+        if self.failures.values().any(|each| matches!(each, Failure::Silent { .. })) {
+            self.silence =
+                self.silence.saturating_mul(2).min(self.timeout).min(self.cluster.timeout);
+        }
+        let asked = self.failures.values().filter_map(|each| match each {
+            Failure::Throttled(pause) => Some(*pause),
+            _ => None,
+        });
+        let pause = asked.fold(pause_after(self.count / self.cluster.nodes.len()), Duration::max);
+        sleep(self.left().min(pause)).await;
     }
 
     fn unavailable(&self) -> Error {
         let causes: Vec<_> = self
             .failures
             .iter()
-            .map(|(&node, (cause, _))| format!("{}: {cause}", self.cluster.nodes[node].url))
+            .map(|(&node, cause)| format!("{}: {cause}", self.cluster.nodes[node].url))
             .collect();
         let detail = format!("no node has served the request ({})", causes.join("; "));
         Error::new(ErrorKind::Unavailable, detail)
+    }
+}
+
+pub(crate) fn no_place() -> Error {
+    let detail = "all connections to the node were busy: raise max_connections or the timeout";
+    Error::new(ErrorKind::Unavailable, detail)
+}
+
+/// A task that ends with its owner.
+struct Aborting<T>(JoinHandle<T>);
+
+impl<T> Drop for Aborting<T> {
+    fn drop(&mut self) {
+        self.0.abort();
+    }
+}
+
+impl Cluster {
+    /// Makes one attempt at one node, and returns its answer only if that is a success.
+    pub async fn exchange(
+        &self,
+        index: usize,
+        request: &Request,
+        bearer: Option<&Bearer>,
+        limits: Limits,
+        reads_whole: bool,
+    ) -> Result<Answer, Failure> {
+        let mut answer = self.identity.send(&self.nodes[index], request, bearer, limits).await?;
+        match answer.status {
+            200..300 if reads_whole => answer.whole = answer.bytes().await?,
+            200..300 => {}
+            _ => return Err(answer.refusal().await),
+        }
+        Ok(answer)
     }
 }

@@ -7,15 +7,17 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::{FutureExt, TryFutureExt};
-use hyper_util::client::legacy::connect::HttpConnector;
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
-use tokio::time::Instant;
+use tokio_rustls::TlsConnector;
 
-use crate::http::{Connector, Node};
+use crate::backoff::Backoffs;
+use crate::http::Node;
 use crate::identity::Identity;
+use crate::routing::Search;
+use crate::sharing::Queue;
 use crate::token::{Token, bearer};
 use crate::{Error, Result};
 
@@ -33,8 +35,9 @@ pub(crate) struct Cluster {
     pub identity: Identity,
     pub token: Token,
     pub timeout: Duration,
-    /// When the next search for a better node may begin.
-    pub next_search: Mutex<Instant>,
+    pub search: Mutex<Search>,
+    pub sharing: Mutex<Queue>,
+    pub backoffs: Backoffs,
     warned: Mutex<HashSet<String>>,
 }
 
@@ -51,6 +54,7 @@ impl Client {
             token: Ok(Token::None),
             identity: Ok(Identity::default()),
             timeout: Duration::from_secs(30),
+            max_connections: 32,
             roots: None,
         }
     }
@@ -82,6 +86,7 @@ pub struct ClientBuilder {
     token: Result<Token>,
     identity: Result<Identity>,
     timeout: Duration,
+    max_connections: usize,
     roots: Option<Vec<u8>>,
 }
 
@@ -95,6 +100,11 @@ impl ClientBuilder {
     /// Gets the token from `function`: at first use, and again when a node refuses the token.
     ///
     /// Concurrent requests share one call. If the new token is refused too, the request fails.
+    /// Calls never overlap. One that takes longer than the [timeout](Self::timeout) is dropped,
+    /// and the next gets twice the time.
+    ///
+    /// A failure ends the request that needed the token. Only tails, and workers without `idle`,
+    /// log it and call the function again.
     pub fn token_fn<F, Fut, E>(mut self, function: F) -> Self
     where
         F: Fn() -> Fut + Send + Sync + 'static,
@@ -102,13 +112,22 @@ impl ClientBuilder {
         E: Into<Box<dyn std::error::Error + Send + Sync>>,
     {
         let function = Box::new(move || function().err_into().boxed());
-        self.token = Ok(Token::Renewable { function, current: None.into() });
+        self.token = Ok(Token::renewable(function));
         self
     }
 
     /// Sets roughly how long a call tries the nodes. The default is 30 seconds.
     pub fn timeout(mut self, timeout: Duration) -> Self {
         self.timeout = timeout;
+        self
+    }
+
+    /// Limits the requests under way at each node. The default is 32.
+    ///
+    /// Further calls wait for their turn, within the timeout. Tails and workers have their own
+    /// connections.
+    pub fn max_connections(mut self, count: usize) -> Self {
+        self.max_connections = count;
         self
     }
 
@@ -132,21 +151,26 @@ impl ClientBuilder {
         if self.timeout.is_zero() {
             return Err(Error::invalid("the timeout must be above 0"));
         }
-        let connector = self.connector()?;
+        if self.max_connections == 0 {
+            return Err(Error::invalid("max_connections must be at least 1"));
+        }
+        let (tls, places) = (self.tls()?, self.max_connections);
         let nodes =
-            self.urls.into_iter().map(|url| Node::new(url, connector.clone()).map(Arc::new));
+            self.urls.into_iter().map(|url| Node::new(url, tls.clone(), places).map(Arc::new));
         Ok(Client(Arc::new(Cluster {
             nodes: nodes.collect::<Result<_>>()?,
             current: 0.into(),
             identity: self.identity?,
             token: self.token?,
             timeout: self.timeout,
-            next_search: Instant::now().into(),
+            search: Mutex::default(),
+            sharing: Mutex::default(),
+            backoffs: Backoffs::default(),
             warned: Mutex::default(),
         })))
     }
 
-    fn connector(&self) -> Result<Connector> {
+    fn tls(&self) -> Result<TlsConnector> {
         let mut roots = RootCertStore::empty();
         if let Some(pem) = &self.roots {
             roots.add_parsable_certificates(
@@ -163,10 +187,7 @@ impl ClientBuilder {
             .map_err(|error| Error::invalid("the TLS provider is unusable").caused_by(error))?
             .with_root_certificates(roots)
             .with_no_client_auth();
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        tcp.set_nodelay(true);
-        Ok((tcp, tls).into())
+        Ok(Arc::new(tls).into())
     }
 }
 

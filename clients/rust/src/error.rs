@@ -166,6 +166,11 @@ impl Error {
         self
     }
 
+    pub(crate) fn with_advice(mut self, advice: &str) -> Self {
+        self.0.problem.detail = format!("{self}; {advice}");
+        self
+    }
+
     /// Tells a path that the node lacks from a missing timer or subscription.
     pub(crate) fn explain_unknown_path(self) -> Self {
         if self.0.problem.detail.starts_with("there is nothing at this path") {

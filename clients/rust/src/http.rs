@@ -3,40 +3,41 @@
 //! The pool is our own, because "not stored" differs from "unknown" in whether a request was
 //! written, and because each new connection to an old node needs a check of its cluster.
 
-use std::error::Error as StdError;
+use std::convert::Infallible;
+use std::fmt;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use std::{io, iter};
 
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
-use hyper::client::conn::http1;
-use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderValue};
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER};
 use hyper::{HeaderMap, Method, Uri};
-use hyper_rustls::HttpsConnector;
-use hyper_util::client::legacy::connect::HttpConnector;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
-use serde::de::DeserializeOwned;
-use tokio::time::{Instant, timeout};
-use tower_service::Service;
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout};
+use tokio_rustls::TlsConnector;
 
+use crate::connection::{Activity, Connection, Limits, describe};
+use crate::sharing::LANES;
 use crate::{Attributes, Error, Result};
 
-const CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+/// An idle connection that is not ready after this time is replaced.
+const READY_TIME_MAX: Duration = Duration::from_secs(3);
 /// Well below the time after which a node closes an idle connection.
 const IDLE_TIME_MAX: Duration = Duration::from_secs(30);
-const IDLE_CONNECTIONS_MAX: usize = 64;
-/// A large body gets additional time, as if the link had this rate.
-const UPLOAD_BYTES_PER_MILLI: u64 = 250;
+/// So many idle connections are kept with a smaller pool too, because workers are outside it.
+const IDLE_CONNECTIONS: usize = 64;
+/// Buffers hide the end of an upload, so it gets additional time, as if the link had this rate.
+const UPLOAD_BYTES_PER_MILLI: u64 = 16;
+/// Ample for filling the network's buffers, which even a frozen node allows.
+const BUFFER_TIME: Duration = Duration::from_millis(200);
+const RETRY_AFTER_MAX: Duration = Duration::from_secs(10);
 /// The largest event has 64 MiB, and JSON may need six bytes for each.
 pub(crate) const JSON_BYTES_MAX: usize = 400 << 20;
 const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
-
-pub(crate) type Connector = HttpsConnector<HttpConnector>;
-pub(crate) type Connection = http1::SendRequest<Full<Bytes>>;
 
 /// Rounds up, because 0 often means "no limit".
 pub(crate) fn millis(duration: Duration) -> u128 {
@@ -56,8 +57,30 @@ pub(crate) enum Failure {
     Hopeless(String),
     /// The request may have had its effect.
     Broken(String),
+    /// A time limit has passed. If the request was sent, it may have had its effect.
+    Silent { is_sent: bool },
+    /// A proxy has answered 429, and has asked for this pause.
+    Throttled(Duration),
     /// Other nodes would give the same answer.
     Final(Error),
+}
+
+impl Failure {
+    pub fn is_in_doubt(&self) -> bool {
+        matches!(self, Self::Broken(_) | Self::Silent { is_sent: true })
+    }
+}
+
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Refused(cause) | Self::Hopeless(cause) | Self::Broken(cause) => cause.fmt(f),
+            Self::Silent { is_sent: false } => f.write_str("connecting has timed out"),
+            Self::Silent { is_sent: true } => f.write_str("timed out"),
+            Self::Throttled(_) => f.write_str("HTTP status 429, too many requests"),
+            Self::Final(error) => error.fmt(f),
+        }
+    }
 }
 
 impl From<Error> for Failure {
@@ -75,18 +98,6 @@ impl From<Error> for Failure {
 impl From<serde_json::Error> for Failure {
     fn from(error: serde_json::Error) -> Self {
         Self::Broken(format!("the answer is not weir's JSON: {error}"))
-    }
-}
-
-fn describe(error: &(dyn StdError + 'static)) -> String {
-    let chain = iter::successors(Some(error), |&error| error.source());
-    chain.map(ToString::to_string).collect::<Vec<_>>().join(": ")
-}
-
-fn is_bad_certificate(error: &(dyn StdError + 'static)) -> bool {
-    match error.downcast_ref().and_then(io::Error::get_ref) {
-        Some(inner) => is_bad_certificate(inner),
-        None => matches!(error.downcast_ref(), Some(rustls::Error::InvalidCertificate(_))),
     }
 }
 
@@ -156,6 +167,10 @@ impl Request {
             serde_json::to_writer(&mut body, line).expect("all keys are strings");
             body.push(b'\n');
         }
+        self.set_encoded_lines(body);
+    }
+
+    pub fn set_encoded_lines(&mut self, body: Vec<u8>) {
         self.body = body.into();
         self.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-ndjson"));
     }
@@ -166,13 +181,20 @@ pub(crate) struct Node {
     pub url: String,
     /// The node cannot check the cluster that a request names.
     pub is_old: AtomicBool,
+    /// Each ordinary attempt takes a place.
+    pub places: Arc<Semaphore>,
+    /// See [`crate::sharing`].
+    pub lanes: Arc<Semaphore>,
+    /// The start of the oldest attempt since the node's last bytes.
+    silent_since: Mutex<Option<Instant>>,
     uri: Uri,
-    connector: Connector,
+    tls: TlsConnector,
+    idle_max: usize,
     idle: Mutex<Vec<(Connection, Instant)>>,
 }
 
 impl Node {
-    pub fn new(url: String, connector: Connector) -> Result<Self> {
+    pub fn new(url: String, tls: TlsConnector, places: usize) -> Result<Self> {
         // A malformed URL may contain a token, so the errors do not quote it.
         if url.contains(['@', '?', '#']) {
             return Err(Error::invalid("a URL must not have a user or a query: use `token`"));
@@ -185,7 +207,30 @@ impl Node {
         let Some(uri) = url.parse().ok().filter(is_valid) else {
             return Err(Error::invalid("the URL of a node looks like http://localhost:3000"));
         };
-        Ok(Self { url, is_old: false.into(), uri, connector, idle: Mutex::default() })
+        Ok(Self {
+            url,
+            is_old: false.into(),
+            places: Semaphore::new(places.min(Semaphore::MAX_PERMITS)).into(),
+            lanes: Semaphore::new(LANES).into(),
+            silent_since: Mutex::default(),
+            uri,
+            tls,
+            idle_max: places.max(IDLE_CONNECTIONS),
+            idle: Mutex::default(),
+        })
+    }
+
+    /// Starts to count the node's silence, unless an earlier attempt has done so.
+    pub fn expect_answer(&self) {
+        self.silent_since.lock().unwrap().get_or_insert_with(Instant::now);
+    }
+
+    pub fn clear_silence(&self) {
+        *self.silent_since.lock().unwrap() = None;
+    }
+
+    pub fn silent_for(&self) -> Duration {
+        self.silent_since.lock().unwrap().map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     pub async fn take_idle(&self) -> Option<Connection> {
@@ -194,28 +239,16 @@ impl Node {
         loop {
             let (mut connection, since) = self.idle.lock().unwrap().pop()?;
             if since.elapsed() < IDLE_TIME_MAX
-                && let Ok(Ok(())) = timeout(CONNECT_TIME_MAX, connection.ready()).await
+                && let Ok(Ok(())) = timeout(READY_TIME_MAX, connection.sender.ready()).await
             {
                 return Some(connection);
             }
         }
     }
 
-    pub async fn connect(&self, silence: Duration) -> Result<Connection, Failure> {
-        let connecting = self.connector.clone().call(self.uri.clone());
-        let stream = match timeout(silence.min(CONNECT_TIME_MAX), connecting).await {
-            Ok(Ok(stream)) => stream,
-            Ok(Err(error)) if is_bad_certificate(&*error) => {
-                return Err(Failure::Hopeless(describe(&*error)));
-            }
-            Ok(Err(error)) => return Err(Failure::Refused(describe(&*error))),
-            Err(_) => return Err(Failure::Refused("connecting has timed out".into())),
-        };
-        let handshake = http1::Builder::new().title_case_headers(true).handshake(stream);
-        let (connection, driver) =
-            handshake.await.map_err(|error| Failure::Refused(describe(&error)))?;
-        tokio::spawn(driver);
-        Ok(connection)
+    pub async fn connect(&self, limits: Limits) -> Result<Connection, Failure> {
+        // The handshakes have a large state, which each call's future would otherwise carry.
+        Box::pin(Connection::open(&self.uri, &self.tls, limits)).await
     }
 
     /// Sends the request once, with further headers, and reads the head of the answer.
@@ -224,27 +257,52 @@ impl Node {
         mut connection: Connection,
         request: &Request,
         headers: HeaderMap,
-        silence: Duration,
+        limits: Limits,
     ) -> Result<Answer, Failure> {
-        let upload = Duration::from_millis(request.body.len() as u64 / UPLOAD_BYTES_PER_MILLI);
-        let sending = connection.try_send_request(self.bind(request, headers)?);
-        let (head, body) = match timeout(silence.saturating_add(upload), sending).await {
-            Ok(Ok(response)) => response.into_parts(),
-            Ok(Err(mut error)) => {
-                let is_unsent = error.take_message().is_some();
-                let cause = describe(&error.into_error());
-                return Err(if is_unsent {
-                    Failure::Refused(cause)
-                } else {
-                    Failure::Broken(cause)
-                });
-            }
-            Err(_) => return Err(Failure::Broken("timed out".into())),
+        let hidden = Duration::from_millis(request.body.len() as u64 / UPLOAD_BYTES_PER_MILLI);
+        let silence = limits.answer.saturating_add(hidden.min(limits.step / 2));
+        let activity = connection.activity.clone();
+        let written = activity.written();
+        let sending = connection.sender.send_request(self.bind(request, headers)?);
+        let sent = tokio::select! {
+            biased;
+            sent = activity.limit(silence, sending) => sent,
+            never = self.watch_upload(&activity), if hidden > BUFFER_TIME => match never {},
         };
-        let cluster = head.headers.get("weir-cluster").cloned();
-        let last_id = head.headers.get("weir-last-id").cloned();
-        let (status, node) = (head.status.as_u16(), Arc::clone(self));
-        Ok(Answer { status, cluster, last_id, silence, node, body, connection: Some(connection) })
+        let (head, body) = match sent {
+            Some(Ok(response)) => response.into_parts(),
+            Some(Err(error)) if activity.seal() == written => {
+                return Err(Failure::Refused(describe(&error)));
+            }
+            Some(Err(error)) => return Err(Failure::Broken(describe(&error))),
+            None => return Err(Failure::Silent { is_sent: activity.seal() != written }),
+        };
+        self.clear_silence();
+        let retry_after = head.headers.get(RETRY_AFTER).and_then(|v| v.to_str().ok()?.parse().ok());
+        Ok(Answer {
+            status: head.status.as_u16(),
+            cluster: head.headers.get("weir-cluster").cloned(),
+            last_id: head.headers.get("weir-last-id").cloned(),
+            silence: limits.answer,
+            whole: Vec::new(),
+            retry_after: RETRY_AFTER_MAX.min(Duration::from_secs(retry_after.unwrap_or(0))),
+            node: Arc::clone(self),
+            body,
+            activity,
+            connection: Some(connection),
+        })
+    }
+
+    /// Counts the progress of an upload as a sign of life.
+    async fn watch_upload(&self, activity: &Activity) -> Infallible {
+        sleep(BUFFER_TIME).await;
+        loop {
+            let before = activity.last();
+            sleep(BUFFER_TIME).await;
+            if activity.last() != before {
+                self.clear_silence();
+            }
+        }
     }
 
     fn bind(&self, request: &Request, headers: HeaderMap) -> Result<hyper::Request<Full<Bytes>>> {
@@ -272,21 +330,28 @@ pub(crate) struct Answer {
     pub last_id: Option<HeaderValue>,
     /// The longest wait for the next bytes.
     pub silence: Duration,
+    /// The body, if the attempt has read it.
+    pub whole: Vec<u8>,
+    retry_after: Duration,
     node: Arc<Node>,
     body: Incoming,
+    activity: Activity,
     connection: Option<Connection>,
 }
 
 impl Answer {
     /// Returns the next bytes of the body, or `None` at its end.
     pub async fn chunk(&mut self) -> Result<Option<Bytes>, Failure> {
-        match timeout(self.silence, self.body.frame()).await {
-            Ok(Some(Ok(frame))) => Ok(Some(frame.into_data().unwrap_or_default())),
-            Ok(Some(Err(error))) => Err(Failure::Broken(describe(&error))),
-            Err(_) => Err(Failure::Broken("timed out".into())),
-            Ok(None) => {
+        match self.activity.limit(self.silence, self.body.frame()).await {
+            Some(Some(Ok(frame))) => {
+                self.node.clear_silence();
+                Ok(Some(frame.into_data().unwrap_or_default()))
+            }
+            Some(Some(Err(error))) => Err(Failure::Broken(describe(&error))),
+            None => Err(Failure::Silent { is_sent: true }),
+            Some(None) => {
                 let mut idle = self.node.idle.lock().unwrap();
-                if idle.len() < IDLE_CONNECTIONS_MAX {
+                if idle.len() < self.node.idle_max {
                     idle.extend(self.connection.take().map(|each| (each, Instant::now())));
                 }
                 Ok(None)
@@ -305,7 +370,12 @@ impl Answer {
         Ok(body)
     }
 
-    pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, Failure> {
-        Ok(serde_json::from_slice(&self.bytes().await?)?)
+    /// Converts an answer that is not a success.
+    pub async fn refusal(mut self) -> Failure {
+        match self.bytes().await {
+            _ if self.status == 429 => Failure::Throttled(self.retry_after),
+            Ok(body) => Error::from_answer(Some(self.status), &body).into(),
+            Err(failure) => failure,
+        }
     }
 }

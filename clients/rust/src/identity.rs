@@ -7,13 +7,14 @@
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
-use std::time::Duration;
 
-use hyper::header::HeaderValue;
+use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, Method};
 use serde_json::Value;
 
+use crate::connection::Limits;
 use crate::http::{Answer, Failure, Node, Request};
+use crate::token::Bearer;
 use crate::{Error, Result};
 
 /// The uuid of a client's cluster and its last id there, once they are known.
@@ -38,18 +39,19 @@ impl Identity {
         &self,
         node: &Arc<Node>,
         request: &Request,
-        headers: &HeaderMap,
-        silence: Duration,
+        bearer: Option<&Bearer>,
+        limits: Limits,
     ) -> Result<Answer, Failure> {
+        let authorized = || HeaderMap::from_iter(bearer.map(|b| (AUTHORIZATION, (**b).clone())));
         let mut is_old = node.is_old.load(Relaxed);
         let mut idle = node.take_idle().await;
         let answer = loop {
-            let mut headers = headers.clone();
+            let mut headers = authorized();
             let named = self.uuid.get().filter(|_| !is_old);
             if let Some(uuid) = named {
                 headers.insert("if-weir-cluster", uuid.clone());
             } else if is_old && idle.is_none() {
-                self.compare_status(node, &headers, silence).await?;
+                Box::pin(self.compare_status(node, authorized(), limits)).await?;
                 idle = node.take_idle().await;
             }
             if let (&Method::POST, Some(last_id)) = (&request.method, &*self.last_id()) {
@@ -57,9 +59,9 @@ impl Identity {
             }
             let connection = match idle.take() {
                 Some(connection) => connection,
-                None => node.connect(silence).await?,
+                None => node.connect(limits).await?,
             };
-            let answer = node.send(connection, request, headers, silence).await?;
+            let answer = node.send(connection, request, headers, limits).await?;
             if answer.status != 501 || answer.cluster.is_some() || named.is_none() {
                 break answer;
             }
@@ -78,7 +80,7 @@ impl Identity {
             }
         } else if answer.status < 300 && !is_old && self.uuid.get().is_none() {
             // The request has succeeded even if this fails, and the next one asks again.
-            let _ = self.compare_status(node, headers, silence).await;
+            let _ = Box::pin(self.compare_status(node, authorized(), limits)).await;
         }
         Ok(answer)
     }
@@ -87,21 +89,23 @@ impl Identity {
     async fn compare_status(
         &self,
         node: &Arc<Node>,
-        headers: &HeaderMap,
-        silence: Duration,
+        headers: HeaderMap,
+        limits: Limits,
     ) -> Result<(), Failure> {
+        let limits = Limits { answer: limits.step, ..limits };
         node.is_old.store(false, Relaxed);
         let asking = async {
             let request = Request::new(Method::GET, "/status");
-            let connection = node.connect(silence).await?;
-            let mut answer = node.send(connection, &request, headers.clone(), silence).await?;
-            match (answer.bytes().await?, answer.status) {
-                (body, 401 | 500..) => Err(Error::from_answer(Some(answer.status), &body).into()),
-                (body, _) => Ok(serde_json::from_slice(&body).unwrap_or(Value::Null)),
+            let connection = node.connect(limits).await?;
+            let mut answer = node.send(connection, &request, headers, limits).await?;
+            if matches!(answer.status, 401 | 429 | 500..) {
+                return Err(answer.refusal().await);
             }
+            Ok(serde_json::from_slice(&answer.bytes().await?).unwrap_or(Value::Null))
         };
         let status = asking.await.map_err(|failure| match failure {
             Failure::Broken(cause) => Failure::Refused(cause),
+            Failure::Silent { .. } => Failure::Silent { is_sent: false },
             other => other,
         })?;
         if self.uuid.get().is_none() && status["events"] == 0 {

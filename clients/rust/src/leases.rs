@@ -58,7 +58,7 @@ impl Queue {
 
     async fn post(&self, mut request: Request, leases: &[String], time: Duration) -> Result<()> {
         request.body = json!({ "leases": leases }).to_string().into();
-        Attempts::within(&self.client, time).call(request).await.map(|IgnoredAny| ())
+        Attempts::for_leases(&self.client, time).call(request).await.map(|IgnoredAny| ())
     }
 }
 

@@ -24,7 +24,9 @@
 //! [key](Produce::key) if you will send it again.
 
 mod attempts;
+mod backoff;
 mod client;
+mod connection;
 mod error;
 mod event;
 mod http;
@@ -32,7 +34,9 @@ mod identity;
 mod leases;
 mod produce;
 mod read;
+mod routing;
 mod selection;
+mod sharing;
 mod stream;
 mod subscription;
 mod timer;

@@ -9,11 +9,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::attempts::{Attempts, unique_key};
 use crate::http::Request;
+use crate::sharing::{DATA_BYTES_MAX, share};
 use crate::timer::{format_due, parse_due};
 use crate::{Attributes, Client, Error, ErrorKind, NewEvent, Result};
 
 /// How long a node waits for the replicas.
 const REPLICAS_WAIT: Duration = Duration::from_secs(5);
+pub(crate) const DOUBT: &str = "the events may be stored: a key makes a retry safe";
 
 /// The version that a namespace must have: the number of its last event. A `u64` converts to it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -64,7 +66,14 @@ pub struct Produced {
     #[serde(default, deserialize_with = "parse_due")]
     pub due: Option<SystemTime>,
     nodes: Option<u32>,
-    remark: Option<String>,
+    pub(crate) remark: Option<String>,
+}
+
+impl Produced {
+    /// Returns the result for one event of a shared request.
+    pub(crate) fn for_one(&self, id: String) -> Self {
+        Self { id, count: 1, ..self.clone() }
+    }
 }
 
 fn one() -> u64 {
@@ -76,6 +85,8 @@ impl Client {
     ///
     /// With a key, an expected version or a timer, it is sent until a node answers, and is stored
     /// once. Otherwise a lost answer gives [`ErrorKind::UnknownOutcome`].
+    ///
+    /// Concurrent calls with no options but attributes share requests. Each has its own outcome.
     pub fn produce(&self, namespace: impl AsRef<str>, event: impl Into<NewEvent>) -> Produce {
         self.produce_batch(namespace, [event])
     }
@@ -86,11 +97,10 @@ impl Client {
         namespace: impl AsRef<str>,
         events: impl IntoIterator<Item = impl Into<NewEvent>>,
     ) -> Produce {
-        let mut request = Request::new(Method::POST, "/events");
-        request.add("namespace", namespace.as_ref());
         Produce {
             client: self.clone(),
-            request,
+            namespace: namespace.as_ref().into(),
+            request: Request::new(Method::POST, "/events"),
             events: events.into_iter().map(Into::into).collect(),
             attributes: Attributes::default(),
             key: None,
@@ -105,6 +115,7 @@ impl Client {
 #[must_use = "nothing is stored unless you `.await` it"]
 pub struct Produce {
     client: Client,
+    namespace: String,
     request: Request,
     events: Vec<NewEvent>,
     attributes: Attributes,
@@ -173,7 +184,23 @@ impl Produce {
         self
     }
 
+    /// Returns the event with its namespace and all attributes, if it may share a request.
+    fn plain_event(&self) -> Option<NewEvent> {
+        let [only] = &*self.events else { return None };
+        let is_plain = self.key.is_none()
+            && !self.request.has_any(&["expect", "parent", "ttl", "delay", "at", "replicas"])
+            && (&only.namespace, &only.parent, only.ttl) == (&None, &None, None)
+            && only.data.len() <= DATA_BYTES_MAX
+            && self.namespace.starts_with('/');
+        is_plain.then(|| {
+            let mut event = only.clone().namespace(&self.namespace);
+            event.attributes.inherit(&self.attributes);
+            event
+        })
+    }
+
     fn encode(&mut self) -> Result<()> {
+        self.request.add("namespace", &self.namespace);
         match &mut *mem::take(&mut self.events) {
             [] => return Err(Error::invalid("a batch needs at least one event")),
             // The data of a single event needs no escaping.
@@ -200,14 +227,21 @@ impl Produce {
         if let Some(mistake) = self.mistake {
             return Err(mistake);
         }
+        let plain = self.plain_event();
         self.encode()?;
+        let mut attempts = Attempts::new(&self.client);
+        if self.replicas.is_some() {
+            attempts = attempts.waiting(REPLICAS_WAIT);
+        }
+        if let Some(event) = plain
+            && let Some(produced) = share(&self.client, &mut attempts, &event).await?
+        {
+            return Ok(produced);
+        }
         // Without a key, a repeat would conflict with its own events, or set a second timer.
         let needs_key = self.request.has_any(&["expect", "delay", "at"]);
         let key = self.key.or_else(|| needs_key.then(unique_key));
-        let mut produced: Produced = Attempts::new(&self.client)
-            .waiting(self.replicas.map_or(Duration::ZERO, |_| REPLICAS_WAIT))
-            .write(self.request, key, "the events may be stored: a key makes a retry safe")
-            .await?;
+        let mut produced: Produced = attempts.write(self.request, key, DOUBT).await?;
         self.client.warn_once(produced.remark.take());
         match produced.nodes.zip(self.replicas) {
             Some((nodes, wanted)) if nodes < wanted => Err(Error::new(

@@ -55,10 +55,10 @@ impl Events {
 
     pub(crate) async fn open(mut read: Read) -> Result<Self> {
         read.selection.apply(&read.client, &mut read.request)?;
-        let mut attempts = Attempts::new(&read.client);
+        let mut attempts = Attempts::for_read(&read.client, &read.request);
         if read.request.has_any(&["follow"]) {
             // Heartbeats tell a quiet node from a dead one.
-            let heartbeat = HEARTBEAT_MIN.max(attempts.silence / 2);
+            let heartbeat = HEARTBEAT_MIN.max(read.client.0.silence() / 2);
             read.request.set_duration("heartbeat", heartbeat);
             attempts = Attempts::within(&read.client, Duration::MAX).waiting(heartbeat);
         } else {
@@ -139,7 +139,7 @@ impl Source {
     /// Waits for a whole line.
     async fn receive(mut self: Box<Self>) -> Result<State> {
         let reach = self.reach.take();
-        if self.attempts.find_better_node(reach, None).await {
+        if self.attempts.cluster.find_better_node(reach, None).await {
             return Ok(State::Moved(self));
         }
         let failure = loop {

@@ -9,13 +9,14 @@ use serde::{Deserialize, Deserializer};
 use crate::attempts::Attempts;
 use crate::http::{Request, escape, millis};
 use crate::selection::Selection;
-use crate::{Client, Error, Result, Start};
-
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+use crate::{Client, Error, ErrorKind, Result, Start};
 
 /// The settings of a subscription that can be changed later.
 ///
 /// `None` means the default in a new subscription, and the current value in a change.
+///
+/// If a subscription has no retry delay, each worker applies the delays that its own client has
+/// given, or else the defaults. So a delay of zero reaches only the workers of that client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Settings {
@@ -27,7 +28,7 @@ pub struct Settings {
     /// At most so many fetches hold jobs at once.
     pub concurrency: Option<u32>,
     /// The delay after a job's first failure, which then doubles. The default is one second.
-    /// A cluster with nodes up to 1.0.0 accepts only zero.
+    /// A cluster with nodes up to 1.0.0 accepts no delay above zero.
     #[serde(rename = "retry_delay_ms", deserialize_with = "from_millis")]
     pub retry_delay: Option<Duration>,
     /// The longest delay after a failure.
@@ -42,6 +43,22 @@ impl Settings {
         request.set_some("concurrency", self.concurrency);
         request.set_duration("retry-delay", self.retry_delay);
         request.set_duration("retry-delay-max", self.retry_delay_max);
+    }
+
+    /// Returns the settings that differ from those of `present`.
+    fn changes_to(&self, present: &Self) -> Self {
+        let differs = |wanted: Option<Duration>, present: Option<Duration>| {
+            wanted.filter(|&wanted| millis(wanted) != present.map_or(0, millis))
+        };
+        let has_delay = self.retry_delay.or(present.retry_delay).is_some_and(|d| !d.is_zero());
+        Self {
+            attempts: self.attempts.filter(|_| self.attempts != present.attempts),
+            ack_wait: differs(self.ack_wait, present.ack_wait),
+            concurrency: self.concurrency.filter(|_| self.concurrency != present.concurrency),
+            retry_delay: differs(self.retry_delay, present.retry_delay),
+            retry_delay_max: differs(self.retry_delay_max, present.retry_delay_max)
+                .filter(|_| has_delay),
+        }
     }
 }
 
@@ -74,9 +91,9 @@ pub(crate) fn path_of(name: &str) -> String {
 impl Client {
     /// Creates a durable subscription unless it exists, so a program can call it at each start.
     ///
-    /// If it exists with other options, the error is [`Conflict`](crate::ErrorKind::Conflict).
-    /// Settings that were changed after its creation are not compared. Without patterns, it gets
-    /// all events.
+    /// If it exists with other options, the error is [`Conflict`](ErrorKind::Conflict); see
+    /// [`Subscribe::update`]. Settings that were changed after its creation are not compared.
+    /// Without patterns, it gets all events.
     pub fn subscribe(
         &self,
         name: impl AsRef<str>,
@@ -87,7 +104,8 @@ impl Client {
             request.add("namespace", pattern.as_ref());
         }
         let (selection, settings) = Default::default();
-        Subscribe { client: self.clone(), request, selection, settings }
+        let (client, name) = (self.clone(), name.as_ref().into());
+        Subscribe { client, name, request, selection, settings, updates: false }
     }
 
     /// Changes a subscription in place. Its position, leases and counts of attempts stay.
@@ -96,7 +114,9 @@ impl Client {
         name: impl AsRef<str>,
         settings: Settings,
     ) -> Result<Subscription> {
-        self.patch(name.as_ref(), |request| settings.apply(request)).await
+        let changed = self.patch(name.as_ref(), |request| settings.apply(request)).await?;
+        self.0.backoffs.remember(name.as_ref(), &settings);
+        Ok(changed)
     }
 
     /// Stops the deliveries of a subscription. Its workers stay connected, and finish their jobs.
@@ -125,7 +145,7 @@ impl Client {
         self.patch(name.as_ref(), |request| request.set("rate", "none")).await
     }
 
-    /// Returns a durable subscription, or [`NotFound`](crate::ErrorKind::NotFound).
+    /// Returns a durable subscription, or [`NotFound`](ErrorKind::NotFound).
     pub async fn subscription(&self, name: impl AsRef<str>) -> Result<Subscription> {
         Attempts::new(self).call(Request::new(Method::GET, path_of(name.as_ref()))).await
     }
@@ -147,15 +167,24 @@ impl Client {
 #[must_use = "nothing is created unless you `.await` it"]
 pub struct Subscribe {
     client: Client,
+    name: String,
     request: Request,
     selection: Selection,
     settings: Settings,
+    updates: bool,
 }
 
 impl Subscribe {
     /// Sets the attempts, the delays and the other settings that can be changed later.
     pub fn settings(mut self, settings: Settings) -> Self {
         self.settings = settings;
+        self
+    }
+
+    /// Applies the given settings to an existing subscription, where a difference would otherwise
+    /// be a conflict. Other differences still are.
+    pub fn update(mut self, updates: bool) -> Self {
+        self.updates = updates;
         self
     }
 
@@ -187,6 +216,45 @@ impl Subscribe {
         self.request.set("group-key", key.as_ref());
         self
     }
+
+    async fn put(&self, mut settings: Settings) -> Result<Subscription> {
+        if settings.retry_delay.is_none_or(|delay| delay.is_zero()) {
+            // That is the node's default, and old nodes refuse the parameters.
+            (settings.retry_delay, settings.retry_delay_max) = (None, None);
+        }
+        let mut request = self.request.clone();
+        settings.apply(&mut request);
+        // With "any of", only an upgrade helps with an old node.
+        let can_do_without = settings.retry_delay.is_some() && !request.has_any(&["attr-any"]);
+        let result = Attempts::new(&self.client).call(request).await;
+        if can_do_without { result.map_err(explain_old_node) } else { result }
+    }
+
+    async fn send(&self) -> Result<Subscription> {
+        let present = match self.put(self.settings.clone()).await {
+            Err(error) if error.code() == Some("exists") && self.updates => {
+                // The node confirms that the rest is the same. Without delays, it compares none.
+                let same = match self.client.subscription(&self.name).await {
+                    Ok(Subscription { settings, .. }) => Settings { retry_delay: None, ..settings },
+                    Err(error) if *error.kind() == ErrorKind::NotFound => self.settings.clone(),
+                    Err(error) => return Err(error),
+                };
+                self.put(same).await?
+            }
+            Err(error) if error.code() == Some("exists") => {
+                return Err(error.with_advice(
+                    "to change attempts, ack wait, concurrency or retry delays, pass .update(true)",
+                ));
+            }
+            result => result?,
+        };
+        // Even a PUT that succeeds does not compare the settings that were changed later.
+        let changes = self.settings.changes_to(&present.settings);
+        if self.updates && changes != Settings::default() {
+            return self.client.change_subscription(&self.name, changes).await;
+        }
+        Ok(present)
+    }
 }
 
 impl IntoFuture for Subscribe {
@@ -195,20 +263,14 @@ impl IntoFuture for Subscribe {
 
     fn into_future(mut self) -> Self::IntoFuture {
         Box::pin(async move {
-            // Zero is the node's default, and old nodes refuse the parameter.
-            let delay = self.settings.retry_delay.unwrap_or(RETRY_DELAY);
-            self.settings.retry_delay = (!delay.is_zero()).then_some(delay);
-            self.settings.apply(&mut self.request);
             self.selection.apply(&self.client, &mut self.request)?;
-            // With "any of", only an upgrade helps with an old node.
-            let has_any = self.request.has_any(&["attr-any"]);
-            let result = Attempts::new(&self.client).call(self.request).await;
-            if has_any { result } else { result.map_err(explain_old_node) }
+            let subscription = self.send().await?;
+            self.client.0.backoffs.remember(&self.name, &self.settings);
+            Ok(subscription)
         })
     }
 }
 
-/// The caller may not know of the default delay, which an old node refuses.
 fn explain_old_node(error: Error) -> Error {
     let unknown = error.problem().parameter.as_deref();
     if error.code() != Some("needs_upgrade") && unknown != Some("retry-delay") {

@@ -116,7 +116,7 @@ impl Client {
     }
 
     async fn call_timers<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
-        Attempts::new(self).call(request).await.map_err(Error::explain_unknown_path)
+        Attempts::for_read(self, &request).call(request).await.map_err(Error::explain_unknown_path)
     }
 }
 

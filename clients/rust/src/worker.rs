@@ -93,13 +93,13 @@ impl Work {
             let wait = WAIT_MAX.min(idle.saturating_sub(started.elapsed()));
             long_poll.set_duration("wait", wait);
             // Only now, because the better node may lack the last jobs.
-            Attempts::new(&self.client).find_better_node(self.reach, Some(&self.name)).await;
+            self.client.0.find_better_node(self.reach, Some(&self.name)).await;
             let mut attempts = Attempts::within(&self.client, timeout).waiting(wait);
             let answer = tokio::select! {
                 answer = attempts.call(long_poll) => answer,
                 // Jobs may be on their way, and only their leases can give them back.
                 () = stream.closed() => {
-                    Attempts::within(&self.client, CLEANUP_TIME).call(request).await
+                    Attempts::for_leases(&self.client, CLEANUP_TIME).call(request).await
                 }
             };
             match answer.map(|fetched| self.accept(&queue, fetched)) {
@@ -115,12 +115,12 @@ impl Work {
     }
 
     fn accept(&mut self, queue: &Arc<Queue>, fetched: Fetched) -> Option<Batch> {
-        let Fetched { events, ack_wait_ms, gone, reach } = fetched;
+        let Fetched { events, ack_wait_ms, retry_delay_ms, gone, reach } = fetched;
         self.reach = reach;
         let batch = (!events.is_empty()).then(|| {
             let held = events.iter().map(|each| each.lease.clone()).collect();
             let leases = Leases::hold(Arc::clone(queue), held, Duration::from_millis(ack_wait_ms));
-            Batch { events, leases }
+            Batch { events, leases, is_paced: retry_delay_ms > 0 }
         });
         match (gone, &mut self.on_gone) {
             (Some(removal), Some(OnGone(notify))) => notify(removal),
@@ -136,6 +136,8 @@ struct Fetched {
     events: VecDeque<LeasedEvent>,
     #[serde(default)]
     ack_wait_ms: u64,
+    #[serde(default)]
+    retry_delay_ms: u64,
     gone: Option<Removal>,
     reach: Option<u32>,
 }
@@ -153,6 +155,7 @@ struct LeasedEvent {
 struct Batch {
     events: VecDeque<LeasedEvent>,
     leases: Arc<Leases>,
+    is_paced: bool,
 }
 
 impl Batch {
@@ -161,7 +164,8 @@ impl Batch {
         let LeasedEvent { lease, attempt, event } = iter::from_fn(|| self.events.pop_front())
             .find(|each| self.leases.holds(&each.lease))?;
         let message = Message { event, client: self.leases.queue.client.clone() };
-        Some(Job { message, attempt, lease: Some(lease), leases: Arc::clone(&self.leases) })
+        let (leases, is_paced) = (Arc::clone(&self.leases), self.is_paced);
+        Some(Job { message, attempt, lease: Some(lease), leases, is_paced })
     }
 }
 
@@ -256,6 +260,8 @@ pub struct Job {
     attempt: u64,
     lease: Option<String>,
     leases: Arc<Leases>,
+    /// The subscription has a retry delay.
+    is_paced: bool,
 }
 
 impl Job {
@@ -264,16 +270,16 @@ impl Job {
         self.attempt
     }
 
-    /// Marks the job as done. After [`ErrorKind::LeaseLost`], it is delivered again.
+    /// Marks the job as done. After an error it may come again, and the worker can go on.
     pub async fn ack(self) -> Result<()> {
         let request = self.leases.queue.request("ack");
         self.settle(request).await
     }
 
-    /// Marks the job as failed. It comes again after the subscription's retry delay, or is parked
-    /// with the first 200 bytes of `reason`.
+    /// Marks the job as failed. It comes again after the [retry delay](crate::Settings), or is
+    /// parked with the first 200 bytes of `reason`.
     pub async fn nack(self, reason: impl AsRef<str>) -> Result<()> {
-        let request = self.failure("nack", reason.as_ref());
+        let request = self.nack_request(reason.as_ref());
         self.give_up(request).await
     }
 
@@ -317,6 +323,15 @@ impl Job {
         reply
     }
 
+    fn nack_request(&self, reason: &str) -> Request {
+        let mut request = self.failure("nack", reason);
+        if !self.is_paced {
+            let delay = self.client.0.backoffs.after(&self.leases.queue.name, self.attempt);
+            request.set_duration("delay", delay);
+        }
+        request
+    }
+
     fn failure(&self, verb: &str, reason: &str) -> Request {
         let mut request = self.leases.queue.request(verb);
         let end = (1..=REASON_BYTES_MAX).rfind(|&end| reason.is_char_boundary(end));
@@ -351,7 +366,7 @@ impl Drop for Job {
     fn drop(&mut self) {
         if let Some(lease) = self.lease.take() {
             tracing::warn!(id = self.id, "a job has failed: it was dropped without ack or nack");
-            self.leases.abandon(self.failure("nack", "the job was not acknowledged"), vec![lease]);
+            self.leases.abandon(self.nack_request("the job was not acknowledged"), vec![lease]);
         }
     }
 }

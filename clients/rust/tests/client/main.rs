@@ -1,5 +1,6 @@
 //! Tests of the public interface. Failing clusters are the subject of the shared scenarios.
 
+mod crowded;
 mod live;
 mod mock;
 mod scripted;

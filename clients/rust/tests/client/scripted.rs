@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::sync::mpsc;
+use std::time::Duration;
 use std::{future, io};
 
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
@@ -112,6 +113,37 @@ async fn concurrent_calls_share_a_renewed_token_and_fail_if_it_is_refused() -> O
 }
 
 #[tokio::test]
+async fn an_update_outlasts_tokens_that_expire_during_its_read_and_its_write() -> Outcome {
+    let (node, builder) = Mock::start().await;
+    let calls = AtomicU32::new(0);
+    let next = move || future::ready(io::Result::Ok(calls.fetch_add(1, Relaxed).to_string()));
+    let update = builder.token_fn(next).build()?.update("/a");
+    let updating = spawn(update.decide(|_| Ok::<_, weir::Error>(vec!["x".into()])));
+    let denied = r#"{"type":"urn:weir:denied","detail":"the token has expired"}"#;
+    for (method, old, new, answer) in [
+        ("GET", "Bearer 0", "Bearer 1", "{\"mark\":\"end\"}\n"),
+        ("POST", "Bearer 1", "Bearer 2", PRODUCED),
+    ] {
+        node.expect(&[method, old]).await.answer(403, denied).await;
+        node.expect(&[method, old]).await.answer(401, "").await;
+        node.expect(&[method, new]).await.answer(200, answer).await;
+    }
+    assert_eq!(updating.await??.unwrap().id, "1");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_slow_token_function_gets_more_time() -> Outcome {
+    const TIMEOUT: Duration = Duration::from_millis(400);
+    let (node, builder) = Mock::start().await;
+    let slow = || tokio::time::sleep(TIMEOUT * 3 / 2).map(|()| io::Result::Ok("late".into()));
+    let tail = builder.timeout(TIMEOUT).token_fn(slow).build()?.read(["/a"]).follow();
+    spawn(tail.into_future());
+    node.expect(&["Bearer late"]).await;
+    Ok(())
+}
+
+#[tokio::test]
 async fn too_few_replicas_are_an_error_with_the_result() -> Outcome {
     let (node, builder) = Mock::start().await;
     let producing = spawn(builder.build()?.produce("/a", "x").replicas(2).into_future());
@@ -178,7 +210,9 @@ async fn a_cluster_without_retry_delays_gets_advice() -> Outcome {
         (400, "invalid", "unknown parameter 'retry-delay'"),
         (501, "needs_upgrade", "node 3 is too old"),
     ] {
-        let subscribing = spawn(client.subscribe("a", ["/a"]).into_future());
+        let settings =
+            Settings { retry_delay: Some(Duration::from_secs(1)), ..Settings::default() };
+        let subscribing = spawn(client.subscribe("a", ["/a"]).settings(settings).into_future());
         let refusal = json!({"type": format!("urn:weir:{code}"), "detail": detail}).to_string();
         node.expect(&["retry-delay=1000ms"]).await.answer(status, &refusal).await;
         let text = subscribing.await?.unwrap_err().to_string();

@@ -1,8 +1,9 @@
 //! Runs the commands of package_client.py with the Rust package. Usage: adapter URL...
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
-use std::{env, fmt, fs, future, io, iter};
+use std::{env, fmt, fs, future, io, iter, process};
 
 use futures_util::{StreamExt, TryStreamExt};
 use serde_json::{Value, json};
@@ -10,7 +11,7 @@ use tracing::field::Field;
 use tracing::span::{Attributes, Id, Record};
 use weir::{Client, ErrorKind, Event, NewEvent, Part, Settings, Start, Timer};
 
-type Failure = Box<dyn std::error::Error>;
+type Failure = Box<dyn std::error::Error + Send + Sync>;
 type Outcome = Result<Value, Failure>;
 
 /// Calls a builder's method only if the command has the option.
@@ -103,12 +104,17 @@ async fn produce(client: &Client, command: &Value) -> Outcome {
     for (key, value) in command["attributes"].as_object().into_iter().flatten() {
         produce = produce.attribute(key, text(value));
     }
-    let weir::Produced { id, number, repeated, count, timer, due, .. } = produce
+    let produce = produce
         .with(seconds(&command["delay"]), weir::Produce::delay)
         .with(time(&command["at"]), weir::Produce::at)
         .with(command["key"].as_str(), weir::Produce::key)
-        .with(command["expect"].as_u64(), weir::Produce::expect_version)
-        .await?;
+        .with(command["expect"].as_u64(), weir::Produce::expect_version);
+    let produced = match seconds(&command["cancel_after"]) {
+        Some(time) => tokio::time::timeout(time, produce).await,
+        None => Ok(produce.await),
+    };
+    let Ok(produced) = produced else { return Ok(json!({"cancelled": true})) };
+    let weir::Produced { id, number, repeated, count, timer, due, .. } = produced?;
     Ok(json!({
         "id": id,
         "number": number,
@@ -117,6 +123,50 @@ async fn produce(client: &Client, command: &Value) -> Outcome {
         "timer": timer,
         "due": due.map(time_text),
     }))
+}
+
+async fn produce_each(client: Client, events: Vec<Value>) -> Vec<Value> {
+    let mut results = Vec::new();
+    for event in events {
+        results.push(match produce(&client, &event).await {
+            Ok(result) if result["cancelled"] == true => result,
+            Ok(result) => json!({"id": result["id"]}),
+            Err(failure) => {
+                json!({"error": report(&failure)["error"], "detail": failure.to_string()})
+            }
+        });
+    }
+    results
+}
+
+async fn produce_many(client: &Client, command: &Value) -> Outcome {
+    let callers: Vec<Vec<Value>> = serde_json::from_value(command["callers"].clone())?;
+    let tasks =
+        callers.into_iter().map(|events| tokio::spawn(produce_each(client.clone(), events)));
+    let tasks: Vec<_> = tasks.collect();
+    say(json!({"started": true}));
+    let mut results = Vec::new();
+    for task in tasks {
+        results.push(task.await?);
+    }
+    Ok(results.into())
+}
+
+/// Reads the token from a file, which may also say `fail` or `hang`.
+async fn token_from(path: String, running: Arc<tokio::sync::Mutex<()>>) -> io::Result<String> {
+    let Ok(_running) = running.try_lock() else {
+        eprintln!("two invocations of the token function overlap");
+        process::exit(1);
+    };
+    let token = fs::read_to_string(path)?;
+    match token.trim() {
+        "fail" => Err(io::Error::other("the file says fail")),
+        "hang" => {
+            eprintln!("token function hangs");
+            future::pending().await
+        }
+        _ => Ok(token),
+    }
 }
 
 fn row_of(Timer { id, namespace, due, data, cut, .. }: Timer) -> Value {
@@ -241,7 +291,7 @@ async fn subscribe_or_change(client: &Client, command: &Value) -> Outcome {
     for (key, values) in lists(&command["any_attributes"]) {
         subscribe = subscribe.any_attribute(key, values);
     }
-    subscribe.await?;
+    subscribe.update(command["update"] == true).await?;
     Ok(Value::Null)
 }
 
@@ -266,10 +316,11 @@ async fn work(client: &Client, command: &Value) -> Outcome {
             Some(delay) => job.nack_with_delay("failed", delay).await,
             None => job.nack("failed").await,
         };
-        if let Err(error) = settled
-            && *error.kind() != ErrorKind::LeaseLost
-        {
-            return Err(error.into());
+        match settled {
+            Err(error) if matches!(error.kind(), ErrorKind::LeaseLost | ErrorKind::Unavailable) => {
+                eprintln!("the job may come again: {error}");
+            }
+            other => other?,
         }
     }
     jobs.into_inner().stop().await;
@@ -293,6 +344,7 @@ async fn bench_read(client: &Client, command: &Value) -> Outcome {
 async fn run(client: &Client, command: &Value) -> Outcome {
     match text(&command["do"]) {
         "produce" | "produce_batch" => produce(client, command).await,
+        "produce_many" => produce_many(client, command).await,
         "consume" => consume(client, command).await,
         "pattern_of" => Ok(weir::pattern_of(text(&command["namespace"])).into()),
         "increment" | "withdraw" => update(client, command).await,
@@ -333,7 +385,11 @@ async fn main() -> Result<(), Failure> {
         .with(env::var("WEIR_TOKEN").ok(), weir::ClientBuilder::token)
         .with(env::var("ADAPTER_CLUSTER").ok(), weir::ClientBuilder::cluster)
         .with(env::var("ADAPTER_TOKEN_FILE").ok(), |builder, path| {
-            builder.token_fn(move || future::ready(fs::read_to_string(&path)))
+            let running = Arc::default();
+            builder.token_fn(move || token_from(path.clone(), Arc::clone(&running)))
+        })
+        .with(env::var("ADAPTER_MAX_CONNECTIONS").ok(), |builder, most| {
+            builder.max_connections(most.parse().unwrap())
         })
         .with(env::var("ADAPTER_CA").ok(), |builder, path| {
             builder.root_certificates(fs::read(path).unwrap())
