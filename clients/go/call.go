@@ -144,7 +144,7 @@ func (c *call) send(ctx context.Context, r request, accept func(*exchange) error
 		case mayRenew && refusal.Status == http.StatusUnauthorized:
 			refused, r = token, *cmp.Or(c.afterDenial, &r)
 			continue
-		case mayRenew && refusal.Type == "denied" && !rechecked && !c.once:
+		case mayRenew && refusal.Type == "denied" && !rechecked:
 			// If the token has expired during the request, the next attempt gets a 401.
 			rechecked, r = true, *cmp.Or(c.afterDenial, &r)
 			continue

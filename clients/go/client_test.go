@@ -167,6 +167,13 @@ func TestConcurrentCallsRenewTheTokenOnce(t *testing.T) {
 	equal(t, strings.Contains(fmt.Sprintf("%#v %#v", client, config), "secret"), false)
 }
 
+func TestPlainProduceOutlastsATokenThatExpiresDuringItsRequest(t *testing.T) {
+	config := weir.Config{Token: func(context.Context) (string, error) { return "secret", nil }}
+	client := connect(t, config, inTurn(refuse(403, "denied"), refuse(401, "no_token"), stored))
+	_, err := client.Produce(background, "/a", nil)
+	is(t, err, nil)
+}
+
 func TestLegacyNodeIsComparedForEachConnection(t *testing.T) {
 	status := func(uuid string) http.HandlerFunc {
 		return answer(`{"cluster":{"uuid":"` + uuid + `"}}`)

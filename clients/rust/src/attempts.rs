@@ -195,7 +195,7 @@ impl Attempts {
                     refused = None;
                     request.remove(&["wait"]);
                 }
-                Some(403) if is_renewable && self.is_repeatable && !has_rechecked => {
+                Some(403) if is_renewable && error.code() == Some("denied") && !has_rechecked => {
                     (refused, has_rechecked) = (None, true);
                 }
                 _ => return Err(error),
