@@ -42,6 +42,10 @@ func dial(ctx context.Context, address string, config *tls.Config, l limits) (ne
 	if config == nil {
 		return &connection{Conn: raw}, nil
 	}
+	if config.ServerName == "" {
+		config = config.Clone()
+		config.ServerName, _, _ = net.SplitHostPort(address) // in ASCII, unlike the URL's host
+	}
 	handshake := &handshakeConn{raw, l.step}
 	secure := tls.Client(handshake, config)
 	if err = secure.HandshakeContext(ctx); err == nil {

@@ -59,7 +59,6 @@ func (c *Client) newNode(address string, tlsConfig *tls.Config, places int) (*no
 	} else {
 		tlsConfig = cmp.Or(tlsConfig, &tls.Config{}).Clone()
 		tlsConfig.NextProtos = nil // the transports speak only HTTP/1.1
-		tlsConfig.ServerName = cmp.Or(tlsConfig.ServerName, u.Hostname())
 	}
 	n := &node{url: strings.TrimRight(u.String(), "/")}
 	n.places.free, n.lanes.free = places, lanesPerNode
