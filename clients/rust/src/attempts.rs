@@ -77,7 +77,7 @@ impl Attempts {
         Self::within(client, client.0.timeout)
     }
 
-    /// With `Duration::MAX`, the attempts also outlast failures of the token function.
+    /// Tails and polls with `Duration::MAX` also outlast failures of the token function.
     pub fn within(client: &Client, timeout: Duration) -> Self {
         Self {
             cluster: Arc::clone(&client.0),
@@ -208,7 +208,8 @@ impl Attempts {
         if let Some(bearer) = self.cluster.token.cached(refused) {
             return Ok(bearer);
         }
-        if self.role != Role::Lease && self.timeout != Duration::MAX {
+        let is_endless = matches!(self.role, Role::Held(_)) && self.timeout == Duration::MAX;
+        if self.role != Role::Lease && !is_endless {
             return self.cluster.token.get(refused, self.cluster.timeout).await;
         }
         for round in 1.. {

@@ -134,7 +134,7 @@ async fn an_update_outlasts_tokens_that_expire_during_its_read_and_its_write() -
 
 #[tokio::test]
 async fn a_slow_token_function_gets_more_time() -> Outcome {
-    const TIMEOUT: Duration = Duration::from_millis(400);
+    const TIMEOUT: Duration = Duration::from_secs(1);
     let (node, builder) = Mock::start().await;
     let slow = || tokio::time::sleep(TIMEOUT * 3 / 2).map(|()| io::Result::Ok("late".into()));
     let tail = builder.timeout(TIMEOUT).token_fn(slow).build()?.read(["/a"]).follow();
