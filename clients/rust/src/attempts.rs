@@ -238,15 +238,17 @@ impl Attempts {
         let (lane, mut limits, is_repeatable) =
             (self.lane.take(), self.limits(), self.is_repeatable);
         let (left, wait, began) = (self.left(), self.wait(), Instant::now());
+        let current = cluster.choose();
+        let first = (role == Role::Pooled).then(|| cluster.nodes[current].take_first_place());
+        let needs_task = matches!(first, Some(None));
         let attempt = async move {
             let _lane = lane;
-            let (index, _place) = match role {
-                Role::Pooled => {
-                    timeout(left, cluster.take_place()).await.map(|(i, p)| (i, Some(p)))
-                }
-                _ => Ok((cluster.choose(), None)),
-            }
-            .ok()?;
+            let (index, _place) = if needs_task {
+                let (index, place) = timeout(left, cluster.take_place()).await.ok()?;
+                (index, Some(place))
+            } else {
+                (current, first.flatten())
+            };
             if !is_repeatable {
                 // There is no second attempt to save time for.
                 let rest = left.saturating_sub(began.elapsed());
@@ -258,9 +260,10 @@ impl Attempts {
             let answer = cluster.exchange(index, &request, bearer.as_ref(), limits, reads_whole);
             Some((index, answer.await))
         };
-        let outcome = if role == Role::Pooled {
+        let outcome = if needs_task {
             // In a task, the attempt gives its place back even if the caller stops polling it, as
-            // `buffered` does while the body of its loop waits for another call.
+            // `buffered` does while the body of its loop waits for another call. The first place
+            // cannot block the others, so a lone caller is spared the cost.
             let mut task = Aborting(tokio::spawn(attempt));
             (&mut task.0).await.map_err(|_| Failure::Broken("the runtime has ended".into()))?
         } else {

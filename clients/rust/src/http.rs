@@ -16,7 +16,7 @@ use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER
 use hyper::{HeaderMap, Method, Uri};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use serde::Serialize;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsConnector;
 
@@ -189,7 +189,7 @@ pub(crate) struct Node {
     silent_since: Mutex<Option<Instant>>,
     uri: Uri,
     tls: TlsConnector,
-    idle_max: usize,
+    places_max: usize,
     idle: Mutex<Vec<(Connection, Instant)>>,
 }
 
@@ -215,9 +215,16 @@ impl Node {
             silent_since: Mutex::default(),
             uri,
             tls,
-            idle_max: places.max(IDLE_CONNECTIONS),
+            places_max: places,
             idle: Mutex::default(),
         })
+    }
+
+    /// Takes a place, but only if no other is taken and one remains.
+    pub fn take_first_place(&self) -> Option<OwnedSemaphorePermit> {
+        let place = Arc::clone(&self.places).try_acquire_owned().ok()?;
+        let free = self.places.available_permits();
+        (free > 0 && free == self.places_max - 1).then_some(place)
     }
 
     /// Starts to count the node's silence, unless an earlier attempt has done so.
@@ -351,7 +358,7 @@ impl Answer {
             None => Err(Failure::Silent { is_sent: true }),
             Some(None) => {
                 let mut idle = self.node.idle.lock().unwrap();
-                if idle.len() < self.node.idle_max {
+                if idle.len() < self.node.places_max.max(IDLE_CONNECTIONS) {
                     idle.extend(self.connection.take().map(|each| (each, Instant::now())));
                 }
                 Ok(None)
