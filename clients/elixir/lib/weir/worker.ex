@@ -6,7 +6,8 @@ defmodule Weir.Worker do
 
   The handler returns `:ok` to acknowledge the event, or `{:reply, data}` to store a reply first.
   If it returns `{:error, reason}`, raises or exits, the event fails and comes again later.
-  With `{:park, reason}`, it is parked at once.
+  With `{:park, reason}`, it is parked at once. The handler runs in a process that does not trap
+  exits, so the event also fails if a linked process, such as a task, crashes before it returns.
   Other options are those of `Weir.subscribe/4`.
 
   The worker starts even while the nodes are down. When it is stopped, it finishes the current
@@ -51,7 +52,7 @@ defmodule Weir.Worker do
   @impl true
   def init(state) do
     send(self(), :subscribe)
-    {:ok, Map.put(state, :subscription, nil)}
+    {:ok, Map.merge(state, %{subscription: nil, runner: nil})}
   end
 
   @impl true
@@ -73,7 +74,9 @@ defmodule Weir.Worker do
   end
 
   def handle_info({:events, [event | others]}, state) do
-    if not Subscription.drop_lost(state.subscription, event), do: work(state, event)
+    state =
+      if Subscription.drop_lost(state.subscription, event), do: state, else: work(state, event)
+
     # The rest of the batch queues up after a request to stop.
     if others != [], do: send(self(), {:events, others})
     {:noreply, state}
@@ -85,11 +88,16 @@ defmodule Weir.Worker do
   def handle_info(_other, state), do: {:noreply, state}
 
   @impl true
-  def terminate(_reason, state), do: state.subscription && Weir.unsubscribe(state.subscription)
+  def terminate(_reason, state) do
+    if state.runner, do: Process.exit(state.runner, :shutdown)
+    if state.subscription, do: Weir.unsubscribe(state.subscription)
+  end
 
   defp work(state, event) do
+    state = ensure_runner(state)
+
     result =
-      case run(state, event) do
+      case run_in_runner(state, event) do
         :ok -> Weir.ack(state.subscription, event)
         {:error, reason} -> Weir.nack(state.subscription, event, reason: reason)
         {:park, reason} -> Weir.park(state.subscription, event, reason: reason)
@@ -97,6 +105,37 @@ defmodule Weir.Worker do
 
     with {:error, %Error{message: message}} <- result do
       Logger.warning("weir: #{event.id} of #{inspect(state.name)} may come again: #{message}")
+    end
+
+    state
+  end
+
+  # The runner outlives an event, so that a handler keeps its process dictionary and its links.
+  defp ensure_runner(state) do
+    if state.runner && Process.alive?(state.runner) do
+      state
+    else
+      worker = self()
+      {:ok, runner} = Task.start_link(fn -> serve(worker, state) end)
+      %{state | runner: runner}
+    end
+  end
+
+  defp serve(worker, state) do
+    receive do
+      {^worker, :run, event} -> send(worker, {self(), :result, run(state, event)})
+      _other -> :ok
+    end
+
+    serve(worker, state)
+  end
+
+  defp run_in_runner(%{runner: runner} = state, event) do
+    send(runner, {self(), :run, event})
+
+    receive do
+      {^runner, :result, result} -> result
+      {:EXIT, ^runner, reason} -> failed(state, event, :exit, reason, [])
     end
   end
 
@@ -108,9 +147,12 @@ defmodule Weir.Worker do
       other -> raise "expected :ok or {:reply | :error | :park, term}, got: #{inspect(other)}"
     end
   catch
-    kind, reason ->
-      report = Exception.format(kind, reason, __STACKTRACE__)
-      Logger.error("weir: #{event.id} of #{inspect(state.name)} has failed\n" <> report)
-      {:error, Exception.format_banner(kind, reason, __STACKTRACE__)}
+    kind, reason -> failed(state, event, kind, reason, __STACKTRACE__)
+  end
+
+  defp failed(state, event, kind, reason, stacktrace) do
+    report = Exception.format(kind, reason, stacktrace)
+    Logger.error("weir: #{event.id} of #{inspect(state.name)} has failed\n" <> report)
+    {:error, Exception.format_banner(kind, reason, stacktrace)}
   end
 end

@@ -17,20 +17,38 @@ defmodule Weir.WorkerTest do
     test = self()
 
     handler = fn _event ->
-      send(test, :working)
-      # Works until the supervisor has asked for the stop.
-      send(self(), assert_receive({:EXIT, _, :shutdown}))
-      :ok
+      send(test, {:working, self()})
+      assert_receive :ok
     end
 
-    start_supervised!(
-      {Weir.Worker, client: @client, subscription: name, handler: handler, batch: 3, per_key: 3}
-    )
-
-    assert_receive :working
-    stop_supervised!({Weir.Worker, name})
+    opts = [client: @client, subscription: name, handler: handler, batch: 3, per_key: 3]
+    {:ok, worker} = Weir.Worker.start_link(opts)
+    Process.flag(:trap_exit, true)
+    assert_receive {:working, runner}
+    ref = Process.monitor(runner)
+    Process.exit(worker, :shutdown)
+    # The answer shows that the worker has got the signal.
+    Process.info(worker, :messages)
+    send(runner, :ok)
+    assert_receive {:EXIT, ^worker, :shutdown}
+    assert_receive {:DOWN, ^ref, _, _, _}
     {:ok, _} = Weir.subscribe(@client, name, self())
     assert_receive {:events, [%{data: "b", attempt: 1}]}
+  end
+
+  test "a crash of a handler's task fails the event, and the worker goes on", %{name: name} do
+    handler = fn event ->
+      [event] |> Task.async_stream(&raise("no #{&1.data}")) |> Stream.run()
+    end
+
+    start_supervised!({Weir.Worker, client: @client, subscription: name, handler: handler})
+
+    reading =
+      Task.async(Weir, :read, [@client, "/$weir/parked/" <> name, [follow: true, limit: 3]])
+
+    assert {:ok, parked} = Task.await(reading, 30_000)
+    assert Enum.map(parked, & &1.data) == ~w(a b c)
+    for event <- parked, do: assert(event.attributes["reason"] =~ "no #{event.data}")
   end
 
   test "a handler parks an event at its first attempt", %{name: name} do
