@@ -45,7 +45,8 @@ defmodule Weir do
           {:name, client()}
           | {:urls, [String.t()]}
           | {:token, String.t() | (() -> String.t()) | {module(), atom(), list()} | nil}
-          | {:timeout, pos_integer()}
+          | {:timeout | :max_connections, pos_integer()}
+          | {:serializer, module() | nil}
           | {:ssl, [:ssl.tls_client_option()]}
           | {:cluster, String.t() | nil}
 
@@ -79,7 +80,7 @@ defmodule Weir do
           | select_option()
           | {:group_key, :namespace | pos_integer() | String.t()}
           | {:queue | :checkpoint_every | :checkpoint_after, pos_integer()}
-          | {:transient, boolean()}
+          | {:transient | :update, boolean()}
 
   @type subscribe_option ::
           create_option()
@@ -105,8 +106,12 @@ defmodule Weir do
     * `:name` - required
     * `:urls` - required: nodes of one cluster
     * `:token` - a token, or a function or `{module, function, args}` that returns one. The
-      function is called at first use, and again when a node refuses its token
+      function is called at first use, and again when a node refuses its token. It is killed
+      after `:timeout`. If it fails, streams with `:follow` and subscriptions wait and call it again
     * `:timeout` - about how long a call tries the nodes; 30 seconds by default
+    * `:max_connections` - the most requests at a node at once; 32 by default. Other callers wait.
+      Tails, subscriptions, and requests that wait for replicas or a cursor do not count
+    * `:serializer` - a `Weir.Serializer` for the data of events
     * `:ssl` - options of `:ssl` for https URLs, such as `cacertfile: "ca.pem"`. By default, nodes
       are verified with the system's certificates
     * `:cluster` - the cluster's uuid. By default, the client stays with the first cluster that
@@ -239,8 +244,11 @@ defmodule Weir do
   @doc """
   Creates a durable subscription unless it exists. Other options than it has are a `:conflict`.
 
-  The options are those of `weir subscriptions create`. `:retry_delay` is one second by default,
-  and doubles with each attempt, up to `:retry_delay_max`. Nodes up to 1.0.0 accept only 0.
+  The options are those of `weir subscriptions create`. With `update: true`, an existing
+  subscription gets the given `:attempts`, `:ack_wait`, `:concurrency` and retry delays.
+
+  `:retry_delay` doubles with each attempt, up to `:retry_delay_max`. If the subscription has none,
+  this client's nacks carry the delay given here, or one second. Nodes up to 1.0.0 accept only 0.
   """
   @spec create_subscription(client(), String.t(), patterns(), [create_option()]) ::
           :ok | {:error, Error.t()}
@@ -300,9 +308,13 @@ defmodule Weir do
   @spec ack(subscription(), Event.t() | [Event.t()]) :: :ok | {:error, Error.t()}
   def ack(subscription, events), do: Subscription.settle(subscription, :ack, events, [])
 
+  @doc "Like `ack/2`, for this event and all unsettled events before it in its batch."
+  @spec ack_through(subscription(), Event.t()) :: :ok | {:error, Error.t()}
+  defdelegate ack_through(subscription, event), to: Subscription
+
   @doc """
-  Marks events as failed. They come again after `:delay`, by default the subscription's retry
-  delay. After their last attempt, they are parked with `:reason`.
+  Marks events as failed. They come again after `:delay`, by default the retry delay of
+  `create_subscription/4`. After their last attempt, they are parked with `:reason`.
   """
   @spec nack(subscription(), Event.t() | [Event.t()], reason: term(), delay: non_neg_integer()) ::
           :ok | {:error, Error.t()}

@@ -33,13 +33,12 @@ defmodule WeirTest do
     assert first == second
   end
 
-  test "the upload of a large body does not count as the node's silence" do
-    {:ok, conn} = Weir.HTTP.connect(URI.new!(FakeNode.start()), [], 60_000)
-    request = Weir.HTTP.request("POST", "/events", [], :binary.copy("x", 8_000_000))
-    task = Task.async(Weir.HTTP, :start, [conn, request, 0])
-    assert_receive {:request, socket, _}
-    answer(socket, 201, %{})
-    assert {:ok, %{status: 201}} = await(task)
+  test "an upload that the node does not take ends after the silence limit" do
+    {:ok, listener} = :gen_tcp.listen(0, ip: :loopback, active: false)
+    {:ok, port} = :inet.port(listener)
+    {:ok, conn} = Weir.HTTP.connect(URI.new!("http://127.0.0.1:#{port}"), [], 60_000)
+    request = Weir.HTTP.request("POST", "/events", [], :binary.copy("x", 32_000_000))
+    assert Weir.HTTP.start(conn, request, 50) == {:error, :timeout}
   end
 
   test "a killed caller closes its connection" do
@@ -48,6 +47,33 @@ defmodule WeirTest do
     assert_receive {:request, socket, _}
     Task.shutdown(task, :brutal_kill)
     assert_receive {:closed, ^socket}
+  end
+
+  test "killed callers give their places back, and a waiter's expiry names the setting" do
+    start_client(max_connections: 1)
+    holder = produce()
+    assert_receive {:request, _, _}
+    config = Weir.Cluster.config(@client)
+    assert {:error, error} = Weir.Attempts.call(config, Weir.HTTP.request("GET", "/"), timeout: 1)
+    assert error.reason == :unavailable and error.message =~ ":max_connections"
+    Task.shutdown(produce(), :brutal_kill)
+    waiter = produce(attributes: [last: 1])
+    Task.shutdown(holder, :brutal_kill)
+    assert_receive {:request, socket, "POST /events?namespace=%2Fa&attr=last" <> _}
+    answer(socket, 201, %{id: "1"})
+    assert {:ok, _} = await(waiter)
+  end
+
+  test "a plain produce is repeated after 429, and waits as asked" do
+    start_client()
+    task = produce()
+    assert_receive {:request, socket, _}
+    began = System.monotonic_time(:millisecond)
+    :gen_tcp.send(socket, "HTTP/1.1 429 X\r\nRetry-After: 1\r\nContent-Length: 9\r\n\r\ncut")
+    assert_receive {:request, socket, _}
+    assert System.monotonic_time(:millisecond) - began >= 1_000
+    answer(socket, 201, %{id: "1"})
+    assert {:ok, _} = await(task)
   end
 
   test "a stream is lazy, and leaves no socket or message behind" do
@@ -178,9 +204,9 @@ defmodule WeirTest do
         {400, "invalid", "unknown parameter 'retry-delay'"},
         {501, "needs_upgrade", "node 3 is too old"}
       ] do
-    test "a default retry delay that gets #{status} is an error with a remedy" do
+    test "a retry delay that gets #{status} is an error with a remedy" do
       start_client()
-      %{ref: ref} = Task.async(Weir, :create_subscription, [@client, "s", "/a"])
+      %{ref: ref} = Task.async(Weir, :create_subscription, [@client, "s", "/a", [retry_delay: 5]])
       assert_receive {:request, socket, _}
       problem = %{type: "urn:weir:" <> unquote(type), detail: unquote(detail)}
       answer(socket, unquote(status), problem)

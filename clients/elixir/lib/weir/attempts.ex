@@ -6,19 +6,29 @@ defmodule Weir.Attempts do
 
   alias Weir.{Cluster, Config, Error, Exchange, HTTP, Token}
 
-  @silence_ms_max 10_000
+  @first_connect_ms_max 3_000
+  @retry_after_ms_max 10_000
   @pause_ms_max 1_000
+  @upload_bytes_per_ms 16
+  @token_failures_per_warning 10
 
   # `:doubt?` says that an attempt may have had its effect. `:denials` has the statuses with which
-  # the current node has refused a token.
+  # the current node has refused a token. `:timeouts` counts the timeouts in a row.
   defstruct [
     :config,
     :budget,
     :deadline,
+    :first_silence,
     :silence,
+    :wait,
+    :upload_ms,
+    :lease?,
     :once?,
     :streams?,
     count: 0,
+    timeouts: 0,
+    retry_after: 0,
+    token_failures: 0,
     failures: %{},
     denials: [],
     doubt?: false
@@ -29,28 +39,41 @@ defmodule Weir.Attempts do
   @doc """
   Begins attempts that end after `:timeout`. The node may hold its answer back for `:wait`
   milliseconds on purpose. With `:once?`, a request is not repeated after a lost answer.
+  `:bytes` is the size of its body. With `:lease?`, it needs no place in the pool, and outlasts
+  failures of the token function.
   """
   @spec new(Config.t(), keyword()) :: t()
   def new(config, opts \\ []) do
     timeout = opts[:timeout] || config.timeout
     wait = opts[:wait] || 0
-    once? = opts[:once?] == true
-
-    silence =
-      if once?, do: timeout, else: min(div(min(timeout, config.timeout), 2), @silence_ms_max)
+    silence = Config.silence(config, timeout)
+    # The end of an upload waits unseen in the system's buffers, so it gets time by its size.
+    upload_ms = min(div(opts[:bytes] || 0, @upload_bytes_per_ms), silence)
 
     reset(%__MODULE__{
       config: config,
-      budget: add(timeout, wait),
-      silence: silence + wait,
-      once?: once?,
+      budget: add(timeout, wait + upload_ms),
+      upload_ms: upload_ms,
+      first_silence: silence,
+      wait: wait,
+      lease?: opts[:lease?] == true,
+      once?: opts[:once?] == true,
       streams?: opts[:streams?] == true
     })
   end
 
   @spec reset(t()) :: t()
-  def reset(attempts),
-    do: %{attempts | deadline: add(attempts.budget, now()), count: 0, failures: %{}}
+  def reset(attempts) do
+    %{
+      attempts
+      | deadline: add(attempts.budget, now()),
+        silence: attempts.first_silence,
+        count: 0,
+        timeouts: 0,
+        token_failures: 0,
+        failures: %{}
+    }
+  end
 
   @doc "Sends a request that is safe to repeat, and returns its JSON."
   @spec call(Config.t(), HTTP.request(), keyword()) :: Weir.result(map())
@@ -64,14 +87,71 @@ defmodule Weir.Attempts do
   @spec run(t(), HTTP.request(), Token.t()) ::
           {{:ok, pos_integer(), map() | HTTP.t()} | {:error, Error.t()}, t()}
   def run(%{config: config} = attempts, request, refused \\ nil) do
-    with {:ok, token} <- Token.fetch(config, refused) do
-      case Exchange.run(config, token, request, attempts.silence, attempts.streams?) do
-        {_node, {:ok, _status, _answer} = success} -> {success, attempts}
-        {_node, {:error, error}} -> after_error(attempts, request, token, error)
-        {node, failure} -> after_failure(attempts, request, node, failure)
-      end
-    else
+    patient? = attempts.lease? or attempts.budget == :infinity
+
+    case Token.fetch(
+           config,
+           refused,
+           if(patient?, do: max(left(attempts), 1), else: config.timeout)
+         ) do
+      {:ok, token} -> exchange(attempts, request, token)
+      {:error, error} when patient? -> after_token_failure(attempts, request, error)
       error -> {error, attempts}
+    end
+  end
+
+  defp exchange(%{config: config} = attempts, request, token) do
+    case Exchange.run(config, token, request, limits(attempts, request)) do
+      {_node, {:ok, _status, _answer} = success} ->
+        {success, attempts}
+
+      {_node, {:error, error}} ->
+        after_error(attempts, request, token, error)
+
+      {node, failure} ->
+        after_failure(attempts, request, node, failure)
+
+      :full ->
+        busy = "all #{config.max_connections} connections were busy: see :max_connections"
+        {unavailable(attempts.failures, [busy]), attempts}
+    end
+  end
+
+  defp limits(%{config: config, silence: silence} = attempts, request) do
+    kind =
+      cond do
+        attempts.wait > 0 or attempts.budget == :infinity or request.query[:wait_for] -> :held
+        attempts.lease? -> :lease
+        true -> :pooled
+      end
+
+    # Only in the first round may another node be the faster choice. `:ssl` has one time limit for
+    # connecting and for its handshake.
+    hurry? = length(config.nodes) > max(attempts.count, 1)
+    plain = if hurry?, do: min(silence, @first_connect_ms_max), else: silence
+
+    %{
+      kind: kind,
+      deadline: attempts.deadline,
+      connect: %{"http" => plain, "https" => silence},
+      # Without a second attempt, there is nothing to save time for.
+      silence:
+        if(attempts.once?, do: attempts.budget, else: silence + attempts.wait + attempts.upload_ms),
+      streams?: attempts.streams?
+    }
+  end
+
+  defp after_token_failure(%{token_failures: count} = attempts, request, error) do
+    error = Token.without_cause(error)
+
+    if left(attempts) > 0 do
+      if rem(count, @token_failures_per_warning) == 0,
+        do: Logger.warning("weir: #{error.message}, and is called again")
+
+      Process.sleep(min(backoff(count + 1), max(left(attempts), 0)))
+      run(%{attempts | token_failures: count + 1}, request)
+    else
+      {{:error, error}, attempts}
     end
   end
 
@@ -104,33 +184,57 @@ defmodule Weir.Attempts do
 
   @doc "Moves on to the next node, after a pause if all have failed, or gives up."
   @spec failed(t(), URI.t(), {atom(), term()}) :: Weir.result(t())
+  def failed(attempts, node, {:throttled, ms}) do
+    retry_after = max(attempts.retry_after, min(ms, @retry_after_ms_max))
+    failure = {:refused, "HTTP status 429, too many requests"}
+    failed(%{attempts | retry_after: retry_after}, node, failure)
+  end
+
   def failed(%{config: config} = attempts, node, {_kind, cause} = failure) do
-    if !attempts.failures[node],
+    if attempts.failures[node] != failure,
       do: Logger.warning("weir: #{node} has failed: #{describe(cause)}")
 
     Cluster.leave(config.name, node)
     failures = Map.put(attempts.failures, node, failure)
-    left = add(attempts.deadline, -now())
     hopeless? = Enum.all?(config.nodes, &match?({:hopeless, _}, failures[&1]))
 
-    if left <= 0 or hopeless? or (attempts.once? and attempts.doubt?) do
-      causes =
-        Enum.map_join(failures, "; ", fn {node, {_, why}} -> "#{node}: #{describe(why)}" end)
-
-      {:error,
-       %Error{reason: :unavailable, message: "no node has served the request (#{causes})"}}
+    if left(attempts) <= 0 or hopeless? or (attempts.once? and attempts.doubt?) do
+      unavailable(failures, [])
     else
-      Process.sleep(min(pause(attempts.count + 1, length(config.nodes)), left))
-      {:ok, %{attempts | count: attempts.count + 1, failures: failures, denials: []}}
+      attempts = %{attempts | count: attempts.count + 1, failures: failures, denials: []}
+      {:ok, attempts |> count_timeout(cause) |> pause()}
     end
   end
 
-  defp pause(count, nodes) when rem(count, nodes) != 0, do: 0
+  defp unavailable(failures, others) do
+    causes = for {node, {_, why}} <- failures, do: "#{node}: #{describe(why)}"
+    message = "no node has served the request (#{Enum.join(others ++ causes, "; ")})"
+    {:error, %Error{reason: :unavailable, message: message}}
+  end
 
-  defp pause(count, nodes) do
-    longest = min(25 * 2 ** min(div(count, nodes), 10), @pause_ms_max)
+  # If all nodes time out, the network may just be slow.
+  defp count_timeout(%{config: config} = attempts, :timeout) do
+    if attempts.timeouts + 1 == length(config.nodes),
+      do: %{attempts | timeouts: 0, silence: min(2 * attempts.silence, config.timeout)},
+      else: %{attempts | timeouts: attempts.timeouts + 1}
+  end
+
+  defp count_timeout(attempts, _cause), do: %{attempts | timeouts: 0}
+
+  defp pause(attempts) when rem(attempts.count, length(attempts.config.nodes)) != 0, do: attempts
+
+  defp pause(attempts) do
+    ms = max(backoff(div(attempts.count, length(attempts.config.nodes))), attempts.retry_after)
+    Process.sleep(min(ms, max(left(attempts), 0)))
+    %{attempts | retry_after: 0}
+  end
+
+  defp backoff(round) do
+    longest = min(25 * 2 ** min(round, 10), @pause_ms_max)
     Enum.random(div(longest, 2)..longest)
   end
+
+  defp left(attempts), do: add(attempts.deadline, -now())
 
   defp describe(text) when is_binary(text), do: text
   defp describe(:timeout), do: "timed out"

@@ -148,8 +148,8 @@ defmodule Weir.Codec do
   def bytes(list) when is_list(list), do: Enum.map(list, &bytes/1)
   def bytes(text), do: text
 
-  @spec event(map()) :: Event.t()
-  def event(fields) do
+  @spec event(map(), module() | nil) :: Event.t()
+  def event(fields, serializer) do
     attributes = stored_attributes(fields)
 
     %Event{
@@ -162,6 +162,7 @@ defmodule Weir.Codec do
       cursor: fields["cursor"],
       attempt: fields["attempt"],
       lease: fields["lease"],
+      serializer: serializer,
       attributes: attributes,
       data: stored_data(fields)
     }

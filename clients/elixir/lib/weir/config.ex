@@ -3,9 +3,29 @@ defmodule Weir.Config do
   # The checked options of a client. Secrets are wrapped in functions, which crash reports do not
   # show, and no error quotes a value.
 
-  @options [:name, :urls, :token, :cluster, ssl: [], timeout: 30_000]
+  @options [
+    :name,
+    :urls,
+    :token,
+    :cluster,
+    :serializer,
+    ssl: [],
+    timeout: 30_000,
+    max_connections: 32
+  ]
+  @silence_ms_max 10_000
 
-  defstruct [:name, :nodes, :token, :renews?, :cluster, :ssl, :timeout]
+  defstruct [
+    :name,
+    :nodes,
+    :token,
+    :renews?,
+    :cluster,
+    :ssl,
+    :timeout,
+    :max_connections,
+    :serializer
+  ]
 
   @type t :: %__MODULE__{}
 
@@ -25,6 +45,13 @@ defmodule Weir.Config do
     check!(name && is_atom(name), ":name must be an atom")
     check!(match?([_ | _], urls), ":urls must list at least one node")
     check!(is_integer(timeout) and timeout > 0, ":timeout must be a positive integer")
+
+    check!(
+      is_integer(opts[:max_connections]) and opts[:max_connections] > 0,
+      ":max_connections must be a positive integer"
+    )
+
+    check!(is_atom(opts[:serializer]), ":serializer must be a module")
     check!(Keyword.keyword?(ssl), ":ssl must be a keyword list")
     check!(!ssl[:cacertfile] or File.regular?(ssl[:cacertfile]), ":cacertfile is not a file")
     check!(!cluster or uuid?(cluster), ":cluster must be the uuid that `weir status` shows")
@@ -36,9 +63,16 @@ defmodule Weir.Config do
       renews?: is_function(token) or is_tuple(token),
       cluster: cluster && String.downcase(cluster),
       ssl: fn -> ssl end,
-      timeout: timeout
+      timeout: timeout,
+      max_connections: opts[:max_connections],
+      serializer: opts[:serializer]
     }
   end
+
+  @doc "Returns for how long a node may be silent in a call with this timeout."
+  @spec silence(t(), timeout()) :: non_neg_integer()
+  def silence(config, timeout \\ :infinity),
+    do: min(div(min(timeout, config.timeout), 2), @silence_ms_max)
 
   @spec token?(term()) :: boolean()
   def token?(token), do: is_binary(token) and token =~ ~r/\A\s*[!-~]+\s*\z/

@@ -7,6 +7,7 @@ defmodule Weir.Event do
     * `:type` - the attribute `"type"`, if the event has it once
     * `:cursor` - in a read, the `:from` that continues after this event
     * `:attempt`, `:lease` - in a subscription, the count of attempts from 1, and the lease
+    * `:serializer` - the client's `Weir.Serializer`, for `decode!/1`
   """
 
   defstruct [
@@ -19,6 +20,7 @@ defmodule Weir.Event do
     :cursor,
     :attempt,
     :lease,
+    :serializer,
     attributes: %{},
     data: ""
   ]
@@ -33,9 +35,18 @@ defmodule Weir.Event do
           cursor: String.t() | nil,
           attempt: pos_integer() | nil,
           lease: String.t() | nil,
+          serializer: module() | nil,
           attributes: %{optional(String.t()) => binary() | [binary()]},
           data: binary()
         }
+
+  @doc "Decodes the event's data with the client's serializer, or else as JSON. No data is `nil`."
+  @spec decode!(t()) :: term()
+  def decode!(%__MODULE__{data: ""}), do: nil
+  def decode!(%__MODULE__{serializer: nil} = event), do: json!(event)
+
+  def decode!(%__MODULE__{} = event),
+    do: event.serializer.deserialize(event.data, type: event.type)
 
   @doc "Decodes the event's data as JSON."
   @spec json!(t()) :: term()

@@ -12,36 +12,36 @@ defmodule Weir.Exchange do
   # After these errors nothing is stored, and another node or a later attempt may succeed.
   @refusals for type <- ~w(no_leader busy shutting_down not_member disk_full slow),
                 do: "urn:weir:" <> type
-  @probe_ms 2_000
   @bad_certificate ~w(bad_certificate certificate_expired handshake_failure unknown_ca)a
 
   @typedoc """
   An `:error` is final. After `:lost`, the request may have had its effect. After `:refused` it
-  has not, nor after `:hopeless`, which will not pass with time.
+  has not, nor after `:hopeless`, which will not pass with time. `:throttled` is a refusal with
+  the status 429, and has the pause that the answer asks for.
   """
   @type outcome ::
           {:ok, pos_integer(), map() | HTTP.t()}
           | {:error, Error.t()}
           | {:lost | :refused | :hopeless, term()}
+          | {:throttled, non_neg_integer()}
 
-  @doc "With `streams?`, success has the connection instead of the JSON, and the caller reads on."
-  @spec run(Config.t(), Token.t(), HTTP.request(), timeout(), boolean()) :: {URI.t(), outcome()}
-  def run(config, token, request, silence, streams?) do
-    {node, uuid, last_id, idle} = Cluster.checkout(config.name)
+  @doc """
+  `opts` has the `:kind` and `:deadline` for the pool, and the time limits `:connect` and `:silence`.
+  With `:streams?`, success has the connection instead of the JSON, and the caller reads on.
+  """
+  @spec run(Config.t(), Token.t(), HTTP.request(), map()) :: {URI.t(), outcome()} | :full
+  def run(config, token, request, opts) do
+    with {:ok, given} <- Cluster.checkout(config.name, opts.kind, opts.deadline) do
+      call = opts |> Map.merge(given) |> Map.merge(%{config: config, token: token})
 
-    call = %{
-      config: config,
-      node: node,
-      uuid: uuid,
-      last_id: last_id,
-      token: token,
-      silence: silence,
-      streams?: streams?
-    }
-
-    case on_connection(call, idle, &perform(call, &1, request)) do
-      :legacy -> {node, on_connection(call, nil, &perform_legacy(call, &1, request))}
-      outcome -> {node, outcome}
+      try do
+        case on_connection(call, call.idle, &perform(call, &1, request)) do
+          :legacy -> {call.node, on_connection(call, nil, &perform_legacy(call, &1, request))}
+          outcome -> {call.node, outcome}
+        end
+      after
+        Cluster.release(config.name, call.place)
+      end
     end
   end
 
@@ -54,13 +54,15 @@ defmodule Weir.Exchange do
 
   def find_better_node(%{nodes: [_, _ | _]} = config, reach, needed) when is_integer(reach) do
     case Cluster.begin_search(config.name) do
-      {:ok, uuid} ->
+      {:ok, uuid, ms} ->
         query = [read: true, reach: reach + 1]
         request = HTTP.request("GET", "/readyz", query, "", [{"If-Weir-Cluster", uuid}])
-        better? = &(ready?(config, &1, request) and knows?(config, &1, needed))
-        found = Enum.find(config.nodes, better?)
+
+        found =
+          Enum.reduce_while(config.nodes, :none, &examine(config, &1, &2, {request, needed, ms}))
+
         Cluster.end_search(config.name, found)
-        found != nil
+        is_struct(found, URI)
 
       :later ->
         false
@@ -69,32 +71,33 @@ defmodule Weir.Exchange do
 
   def find_better_node(_config, _reach, _needed), do: false
 
-  defp knows?(_config, _node, nil), do: true
-
-  defp knows?(config, node, path) do
-    case Token.fetch(config, nil) do
-      {:ok, token} ->
-        ready?(config, node, HTTP.request("GET", path, [], "", [Token.header(token)]))
-
-      _error ->
-        false
+  defp examine(config, node, failure, {request, needed, ms}) do
+    with :ok <- probe(config, node, request, ms),
+         :ok <- probe_subscription(config, node, needed, ms) do
+      {:halt, node}
+    else
+      {:error, :timeout} -> {:cont, :timeout}
+      _unsuitable -> {:cont, failure}
     end
   end
 
-  defp ready?(config, node, request) do
-    case HTTP.connect(node, config.ssl.(), @probe_ms) do
-      {:ok, conn} ->
-        answer = HTTP.start(conn, request, @probe_ms)
-        HTTP.close(conn)
-        match?({:ok, %{status: 200}}, answer)
+  defp probe_subscription(_config, _node, nil, _ms), do: :ok
 
-      {:error, _cause} ->
-        false
+  defp probe_subscription(config, node, path, ms) do
+    with {:ok, token} <- Token.fetch(config, nil, ms),
+         do: probe(config, node, HTTP.request("GET", path, [], "", [Token.header(token)]), ms)
+  end
+
+  defp probe(config, node, request, ms) do
+    with {:ok, conn} <- HTTP.connect(node, config.ssl.(), ms) do
+      answer = HTTP.start(conn, request, ms)
+      HTTP.close(conn)
+      with {:ok, %{status: 200}} <- answer, do: :ok
     end
   end
 
   defp on_connection(call, nil, fun) do
-    case HTTP.connect(call.node, call.config.ssl.(), call.silence) do
+    case HTTP.connect(call.node, call.config.ssl.(), call.connect[call.node.scheme]) do
       {:ok, conn} ->
         on_connection(call, conn, fun)
 
@@ -129,19 +132,30 @@ defmodule Weir.Exchange do
     last_id = if request.method == "POST", do: call.last_id
     own = [{"If-Weir-Cluster", named}, {"Weir-Last-Id", last_id}, Token.header(call.token)]
     headers = own ++ request.headers
+    heard = fn -> Cluster.heard(call.config.name, call.node) end
 
-    with {:ok, conn} <- HTTP.start(conn, %{request | headers: headers}, call.silence),
+    with {:ok, conn} <- HTTP.start(conn, %{request | headers: headers}, call.silence, heard),
+         :ok <- heard.(),
          :ok <- check_head(call, named, conn.status, conn.headers["weir-cluster"]),
          :ok <- Cluster.raise_last_id(call.config.name, conn.headers["weir-last-id"]),
          {:ok, body, conn} <- read_body(call, conn) do
       {:answered, conn, body}
     else
       {:error, cause} -> {:lost, cause}
+      {:unsent, cause} -> {:refused, cause}
       other -> other
     end
   end
 
   defp read_body(%{streams?: true}, %{status: 200} = conn), do: {:streaming, conn}
+
+  defp read_body(_call, %{status: 429} = conn) do
+    case Integer.parse(conn.headers["retry-after"] || "") do
+      {seconds, ""} when seconds > 0 -> {:throttled, seconds * 1_000}
+      _ -> {:throttled, 0}
+    end
+  end
+
   defp read_body(call, conn), do: HTTP.read_all(conn, call.silence)
 
   defp check_head(_call, named, 501, nil) when named != nil, do: :legacy
@@ -166,6 +180,8 @@ defmodule Weir.Exchange do
     else
       {:ok, %{"cluster" => %{"uuid" => found}}} -> {:hopeless, foreign(found, uuid)}
       {:answered, conn, _body} = denied when conn.status in [401, 403] -> denied
+      {:throttled, _ms} = throttled -> throttled
+      {:lost, :timeout} -> {:refused, :timeout}
       _ -> {:refused, "cannot learn the node's cluster"}
     end
   end

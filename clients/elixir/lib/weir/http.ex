@@ -3,9 +3,9 @@ defmodule Weir.HTTP do
   # HTTP/1.1 on a passive socket, which sends no messages and closes when its process exits.
   # `:httpc` would not do: it repeats some requests by itself, which could store events twice.
 
-  @connect_timeout 3_000
-  # A large body gets additional time, as if the link had this rate.
-  @upload_bytes_per_ms 250
+  @piece_bytes 65_536
+  # Until then, the system's buffers may be all that takes an upload.
+  @progress_after_ms 1_000
   @head_bytes_max 65_536
   @body_bytes_max 512 * 1024 * 1024
   @socket_options [mode: :binary, active: false, nodelay: true, buffer: 65_536, linger: {true, 0}]
@@ -55,8 +55,8 @@ defmodule Weir.HTTP do
     {transport, options} =
       if node.scheme == "https", do: {:ssl, Weir.TLS.options(ssl, host)}, else: {:gen_tcp, []}
 
-    options = [send_timeout: timeout] ++ @socket_options ++ options
-    open = &transport.connect(host, node.port, &1 ++ options, min(timeout, @connect_timeout))
+    options = @socket_options ++ options
+    open = &transport.connect(host, node.port, &1 ++ options, timeout)
     result = with {:error, :nxdomain} <- open.([]), do: open.([:inet6])
 
     with {:ok, socket} <- result,
@@ -79,13 +79,60 @@ defmodule Weir.HTTP do
   @spec give_away(t(), pid()) :: :ok | failure()
   def give_away(conn, pid), do: conn.transport.controlling_process(conn.socket, pid)
 
-  @doc "Sends a request, and reads the head of the answer. `timeout` limits each silence."
-  @spec start(t(), request(), non_neg_integer()) :: {:ok, t()} | failure()
-  def start(conn, request, timeout) do
-    # A node that refuses a large body may answer and close before it has all of it.
-    _ = conn.transport.send(conn.socket, encode(conn.node, request))
-    read_head(conn, timeout + div(IO.iodata_length(request.body), @upload_bytes_per_ms))
+  @doc """
+  Sends a request, and reads the head of the answer. `timeout` limits each silence. `on_progress`
+  is called while a long upload advances. After `:unsent`, the node has not got the request.
+  """
+  @spec start(t(), request(), non_neg_integer(), (() -> term())) ::
+          {:ok, t()} | failure() | {:unsent, term()}
+  def start(conn, request, timeout, on_progress \\ fn -> :ok end) do
+    body = IO.iodata_to_binary(request.body)
+    {first, rest} = split_piece(body)
+    limit_sending(conn, timeout)
+
+    case conn.transport.send(conn.socket, [encode(conn.node, request), first]) do
+      :ok ->
+        conn |> upload(rest, now() + @progress_after_ms, on_progress) |> answer(conn, timeout)
+
+      # `:ssl` may also report an error after it has written.
+      {:error, cause} when cause != :timeout and conn.transport == :gen_tcp ->
+        {:unsent, cause}
+
+      failure ->
+        answer(failure, conn, timeout)
+    end
   end
+
+  defp limit_sending(%{transport: :ssl} = conn, ms),
+    do: :ssl.setopts(conn.socket, send_timeout: ms)
+
+  defp limit_sending(%{transport: :gen_tcp} = conn, ms),
+    do: :inet.setopts(conn.socket, send_timeout: ms)
+
+  defp limit_sending(_conn, _ms), do: :ok
+
+  defp upload(_conn, "", _proven_at, _on_progress), do: :ok
+
+  defp upload(conn, body, proven_at, on_progress) do
+    {piece, rest} = split_piece(body)
+
+    with :ok <- conn.transport.send(conn.socket, piece) do
+      if now() > proven_at, do: on_progress.()
+      upload(conn, rest, proven_at, on_progress)
+    end
+  end
+
+  defp split_piece(body), do: :erlang.split_binary(body, min(byte_size(body), @piece_bytes))
+
+  defp answer(:ok, conn, timeout), do: read_head(conn, timeout)
+
+  # A node that refuses a large body may answer before it has all of it.
+  defp answer({:error, cause}, conn, timeout) do
+    with {:ok, conn} <- read_head(conn, if(cause == :timeout, do: 0, else: timeout)),
+         do: {:ok, %{conn | keep_alive?: false}}
+  end
+
+  defp now, do: System.monotonic_time(:millisecond)
 
   defp encode(node, request) do
     host = if node.host =~ ":", do: "[#{node.host}]", else: node.host
@@ -104,7 +151,7 @@ defmodule Weir.HTTP do
 
     query = if parameters == [], do: [], else: [?? | Enum.intersperse(parameters, ?&)]
     target = [String.trim_trailing(node.path || "", "/"), request.path, query]
-    [request.method, " ", target, " HTTP/1.1\r\n", headers, "\r\n", request.body]
+    [request.method, " ", target, " HTTP/1.1\r\n", headers, "\r\n"]
   end
 
   defp read_head(conn, timeout) do
@@ -115,7 +162,7 @@ defmodule Weir.HTTP do
 
         {:ok, {:http_response, version, status, _}, lines} ->
           headers = parse_headers(lines)
-          keep_alive? = version == {1, 1} and headers["connection"] != "close"
+          keep_alive? = version == {1, 1} and not ((headers["connection"] || "") =~ "close")
 
           {:ok,
            %{

@@ -8,8 +8,13 @@ defmodule Weir.Queue do
   @fixed ~w(from since from_number attributes any_attributes order group_key queue
             checkpoint_every checkpoint_after transient)a
   @durations ~w(ack_wait retry_delay retry_delay_max checkpoint_after)a
+  @delays [:retry_delay, :retry_delay_max]
   @retry_delay_ms 1_000
+  @retry_delay_ms_max 300_000
+  @jitter 0.25
   @reason_bytes_max 200
+  # A subscription may be deleted between the requests of an update.
+  @update_tries 5
 
   @typedoc "A client, and the name of a subscription."
   @type t :: {Config.t(), String.t()}
@@ -17,26 +22,83 @@ defmodule Weir.Queue do
   @spec create(t(), Weir.patterns(), keyword()) :: :ok | {:error, Error.t()}
   def create({config, _name} = queue, patterns, opts) do
     Enum.each(Codec.contradictions(opts[:attributes]), &Cluster.warn_once(config.name, &1))
-    opts = [namespace: Codec.patterns(patterns)] ++ Keyword.validate!(opts, @changeable ++ @fixed)
+    opts = Keyword.validate!(opts, [:update | @changeable ++ @fixed])
+    {update?, opts} = opts |> Enum.reject(&is_nil(elem(&1, 1))) |> Keyword.pop(:update)
+    opts = [namespace: Codec.patterns(patterns)] ++ opts
 
-    case Keyword.pop(opts, :retry_delay) do
-      {nil, others} -> create_with_default_delay(queue, others)
-      # Nodes up to 1.0.0 behave like that, but refuse the parameter.
-      {0, others} -> define(queue, "PUT", others)
-      _ -> create_with_delay(queue, opts)
+    result =
+      if update?, do: create_or_update(queue, opts, @update_tries), else: create_same(queue, opts)
+
+    with :ok <- result, do: remember_delays(queue, opts)
+  end
+
+  defp create_same(queue, opts) do
+    case put(queue, opts) do
+      {:ok, _row} ->
+        :ok
+
+      {:error, %Error{problem: %{"type" => "urn:weir:exists"}} = error} ->
+        remedy = "to change attempts, ack wait, concurrency or retry delays, pass update: true"
+        {:error, %{error | message: "#{error.message}; #{remedy}"}}
+
+      error ->
+        error
     end
   end
 
-  # The default must not fail the call if the subscription has another delay.
-  defp create_with_default_delay(queue, opts) do
-    with {:error, %Error{reason: :conflict}} <-
-           create_with_delay(queue, [retry_delay: @retry_delay_ms] ++ opts),
-         do: define(queue, "PUT", opts)
+  # A PUT compares neither what a PATCH has set, nor the delays if one side has none.
+  defp create_or_update(queue, opts, tries) do
+    with {:ok, row} <- put_despite_settings(queue, opts),
+         [_ | _] = changes <- changes(Keyword.take(opts, @changeable), settings(row)),
+         :ok <- change(queue, changes) do
+      :ok
+    else
+      [] ->
+        :ok
+
+      {:error, %Error{reason: :not_found}} when tries > 1 ->
+        create_or_update(queue, opts, tries - 1)
+
+      error ->
+        error
+    end
   end
 
-  # The caller may not know of the default delay, which a cluster with an old node refuses.
-  defp create_with_delay(queue, opts) do
-    with {:error, error} <- define(queue, "PUT", opts) do
+  # With the present settings, only the options that cannot be changed can still conflict.
+  defp put_despite_settings(queue, opts) do
+    with {:error, %Error{problem: %{"type" => "urn:weir:exists"}}} <- put(queue, opts),
+         {:ok, row} <- request(queue, "GET", []),
+         do: put(queue, Keyword.merge(opts, settings(row)))
+  end
+
+  defp settings(row) do
+    for key <- @changeable,
+        do: {key, row[if(key in @durations, do: "#{key}_ms", else: "#{key}")] || 0}
+  end
+
+  defp changes(given, present) do
+    delayed? = (given[:retry_delay] || present[:retry_delay]) > 0
+
+    for {key, value} <- given,
+        value != present[key],
+        delayed? or key != :retry_delay_max,
+        do: {key, value}
+  end
+
+  defp remember_delays({config, name}, opts) do
+    Cluster.delays(config.name, name, for({key, ms} <- opts, key in @delays, ms, do: {key, ms}))
+    :ok
+  end
+
+  # Nodes up to 1.0.0 have no delay, and refuse these parameters.
+  defp put(queue, opts) do
+    if opts[:retry_delay] in [nil, 0],
+      do: request(queue, "PUT", Keyword.drop(opts, @delays)),
+      else: put_with_delay(queue, opts)
+  end
+
+  defp put_with_delay(queue, opts) do
+    with {:error, error} <- request(queue, "PUT", opts) do
       unknown = error.problem["parameter"]
 
       old? = error.reason == :needs_upgrade or unknown in ["retry-delay", "retry-delay-max"]
@@ -56,22 +118,27 @@ defmodule Weir.Queue do
   def change(queue, opts) do
     opts = Keyword.validate!(opts, @changeable ++ [:paused, :rate])
 
-    with {:error, %Error{status: 405} = error} <- define(queue, "PATCH", opts) do
-      message = "this node is too old to change a subscription: upgrade weir on all nodes"
-      {:error, %{error | reason: :needs_upgrade, message: message}}
+    case request(queue, "PATCH", opts) do
+      {:ok, _row} ->
+        remember_delays(queue, opts)
+
+      {:error, %Error{status: 405} = error} ->
+        message = "this node is too old to change a subscription: upgrade weir on all nodes"
+        {:error, %{error | reason: :needs_upgrade, message: message}}
+
+      error ->
+        error
     end
   end
 
   @spec state(t()) :: Weir.result(Weir.subscription_state())
-  def state({config, name}) do
-    with {:ok, row} <- Attempts.call(config, HTTP.request("GET", path(name))),
+  def state(queue) do
+    with {:ok, row} <- request(queue, "GET", []),
          do: {:ok, %{cursor: row["cursor"], paused: row["paused"] == true, rate: row["rate"]}}
   end
 
-  defp define({config, name}, method, opts) do
-    request = HTTP.request(method, path(name), Enum.map(opts, &parameter/1))
-    with {:ok, _description} <- Attempts.call(config, request), do: :ok
-  end
+  defp request({config, name}, method, opts),
+    do: Attempts.call(config, HTTP.request(method, path(name), Enum.map(opts, &parameter/1)))
 
   defp parameter({key, ms}) when key in @durations, do: {key, Codec.duration(ms)}
   defp parameter({:since, time}), do: {:since, Codec.time(time)}
@@ -91,6 +158,18 @@ defmodule Weir.Queue do
     Attempts.call(config, HTTP.request("POST", path(name) <> "/next", query), opts)
   end
 
+  @doc "Returns the delay after a failed attempt, for a subscription that has no retry delay."
+  @spec retry_delay(t(), pos_integer()) :: non_neg_integer()
+  def retry_delay({config, name}, attempt) do
+    delays = Cluster.delays(config.name, name)
+    first = delays[:retry_delay] || @retry_delay_ms
+
+    doubled =
+      min(first * 2 ** min(attempt - 1, 64), delays[:retry_delay_max] || @retry_delay_ms_max)
+
+    round(max(first, doubled) * (1 + @jitter * :rand.uniform()))
+  end
+
   @spec settle(t(), :ack | :nack | :park | :extend | :return, [String.t()], keyword()) ::
           :ok | {:error, Error.t()}
   def settle(_queue, _verb, [], _opts), do: :ok
@@ -101,7 +180,7 @@ defmodule Weir.Queue do
     request =
       HTTP.request("POST", "#{path(name)}/#{verb}", query, Codec.encode(%{leases: leases}))
 
-    case Attempts.call(config, request, timeout: opts[:timeout]) do
+    case Attempts.call(config, request, timeout: opts[:timeout], lease?: true) do
       {:ok, _answer} -> :ok
       # A failed job may come again, and then fails again.
       {:error, %Error{reason: :lease_lost}} when verb in [:nack, :park] -> :ok

@@ -19,7 +19,7 @@ defmodule Weir.Reader do
     :query,
     :opts,
     :attempts,
-    :silence,
+    :heartbeat,
     :conn,
     :left,
     :cursor,
@@ -75,7 +75,7 @@ defmodule Weir.Reader do
       query: [heartbeat: Codec.duration(heartbeat)] ++ query,
       opts: Map.new(opts),
       attempts: attempts,
-      silence: attempts.silence + (heartbeat || 0),
+      heartbeat: heartbeat || 0,
       left: Enum.min(limits, fn -> nil end),
       counts?: counts?,
       next_number: if(counts? && !Enum.any?(@starts, &opts[&1]), do: opts[:from_number])
@@ -95,7 +95,8 @@ defmodule Weir.Reader do
   end
 
   defp next(reader) do
-    with {:ok, piece, conn} <- HTTP.read(reader.conn, reader.silence),
+    with {:ok, piece, conn} <- HTTP.read(reader.conn, reader.attempts.silence + reader.heartbeat),
+         :ok <- Cluster.heard(reader.attempts.config.name, conn.node),
          [first | others] = :binary.split(piece, "\n", [:global]),
          {:ok, first} <- HTTP.append(reader.partial, first) do
       {partial, lines} = List.pop_at([first | others], -1)
@@ -157,7 +158,7 @@ defmodule Weir.Reader do
   end
 
   defp take(reader, fields) do
-    event = Codec.event(fields)
+    event = Codec.event(fields, reader.attempts.config.serializer)
     next_number = if reader.counts?, do: event.number + 1
     reader = %{reader | left: reader.left && reader.left - 1, next_number: next_number}
     {[event], advance(%{reader | behind?: false, advanced?: true}, fields)}

@@ -11,11 +11,12 @@ defmodule Weir.Subscription do
 
   @wait_ms 20_000
   @stop_ms 4_000
-  @token_pause_ms 1_000
   @extensions_before_warning 8
 
   # `:fetch` and `:extend` are tasks, `:request` is the id of the unanswered fetch, and `:held` has
-  # the leases that the subscriber has not settled, including those that are `:lost`.
+  # the leases that the subscriber has not settled, including those that are `:lost`. `:batch` has
+  # the lease and the attempt of each event of the last batch. `:delays?` says that the
+  # subscription has a retry delay of its own.
   defstruct [
     :queue,
     :subscriber,
@@ -26,6 +27,8 @@ defmodule Weir.Subscription do
     :timer,
     :ack_wait,
     :reach,
+    :delays?,
+    batch: [],
     held: [],
     lost: [],
     extensions: 0,
@@ -75,10 +78,17 @@ defmodule Weir.Subscription do
           :ok | {:error, Error.t()}
   def settle(subscription, verb, events, opts) do
     leases = Enum.map(List.wrap(events), fn %Event{lease: lease} when lease != nil -> lease end)
-    result = Queue.settle(queue(subscription), verb, leases, opts)
+    {queue, groups} = GenServer.call(subscription, {:group, verb, leases, opts}, :infinity)
+    results = for {leases, opts} <- groups, do: Queue.settle(queue, verb, leases, opts)
     # After a failure, the leases end by themselves.
     GenServer.cast(subscription, {:release, leases})
-    result
+    Enum.find(results, :ok, &(&1 != :ok))
+  end
+
+  @spec ack_through(pid(), Event.t()) :: :ok | {:error, Error.t()}
+  def ack_through(subscription, %Event{lease: lease}) when lease != nil do
+    leases = GenServer.call(subscription, {:through, lease}, :infinity)
+    settle(subscription, :ack, Enum.map(leases, &%Event{lease: &1}), [])
   end
 
   @impl true
@@ -90,6 +100,20 @@ defmodule Weir.Subscription do
 
   @impl true
   def handle_call(:queue, _from, state), do: {:reply, state.queue, state}
+
+  def handle_call({:group, :nack, leases, opts}, _from, state),
+    do: {:reply, {state.queue, group_by_delay(state, leases, opts)}, state}
+
+  def handle_call({:group, _verb, leases, opts}, _from, state),
+    do: {:reply, {state.queue, [{leases, opts}]}, state}
+
+  def handle_call({:through, lease}, _from, state) do
+    case state.batch |> Enum.map(&elem(&1, 0)) |> Enum.split_while(&(&1 != lease)) do
+      # An event of an earlier batch says nothing about this batch.
+      {_all, []} -> {:reply, [lease], state}
+      {earlier, _rest} -> {:reply, Enum.filter(earlier ++ [lease], &(&1 in state.held)), state}
+    end
+  end
 
   def handle_call({:drop_lost, lease}, _from, state) do
     if lease in state.lost,
@@ -129,8 +153,6 @@ defmodule Weir.Subscription do
      %{state | extend: Task.async(Queue, :settle, args), extensions: state.extensions + 1}}
   end
 
-  def handle_info(:fetch, state), do: {:noreply, fetch(state)}
-
   def handle_info({:EXIT, pid, reason}, %{subscriber: pid} = state),
     do: {:stop, :normal, after_exit(state, reason)}
 
@@ -143,8 +165,25 @@ defmodule Weir.Subscription do
   def terminate(reason, state) do
     if reason == :normal, do: Process.unlink(state.subscriber)
     if state.extend, do: Task.shutdown(state.extend, :brutal_kill)
-    # If this fails, the leases end by themselves.
-    Queue.settle(state.queue, :return, state.held ++ cancel_fetch(state), timeout: @stop_ms)
+    settle_at_stop(state, :return, state.held ++ cancel_fetch(state), [])
+  end
+
+  # If this fails, the leases end by themselves.
+  defp settle_at_stop(state, verb, leases, opts) do
+    with {:error, error} <- Queue.settle(state.queue, verb, leases, [timeout: @stop_ms] ++ opts),
+         do: warn(state, "could not #{verb} its events: #{error.message}")
+  end
+
+  # A nack has one delay, and the client's delay depends on the attempt.
+  defp group_by_delay(state, leases, opts) do
+    if opts[:delay] || state.delays? do
+      [{leases, opts}]
+    else
+      attempts = Map.new(state.batch)
+
+      for {attempt, leases} <- Enum.group_by(leases, &(attempts[&1] || 1)),
+          do: {leases, Keyword.put(opts, :delay, Queue.retry_delay(state.queue, attempt))}
+    end
   end
 
   defp release(state, leases), do: fetch(%{state | held: state.held -- leases, extensions: 0})
@@ -160,12 +199,14 @@ defmodule Weir.Subscription do
 
   defp fetch(state), do: state
 
-  defp fetched(state, {:ok, answer}) do
-    events = Enum.map(answer["events"], &Codec.event/1)
+  defp fetched(%{queue: {config, _name}} = state, {:ok, answer}) do
+    events = Enum.map(answer["events"], &Codec.event(&1, config.serializer))
     if not state.subscribed?, do: send(state.subscriber, {:subscribed, self()})
     tell_gone(state, answer["gone"])
     held = Enum.map(events, & &1.lease)
     state = %{state | subscribed?: true, request: nil, held: held, reach: answer["reach"]}
+    batch = Enum.map(events, &{&1.lease, &1.attempt})
+    state = %{state | batch: batch, delays?: answer["retry_delay_ms"] != nil}
 
     if events == [] do
       {:noreply, fetch(state)}
@@ -173,13 +214,6 @@ defmodule Weir.Subscription do
       send(state.subscriber, {:events, events})
       {:noreply, schedule(%{state | ack_wait: answer["ack_wait_ms"]})}
     end
-  end
-
-  # The source of tokens may be down for a while, as a node may.
-  defp fetched(state, {:error, %Error{reason: :no_token} = error}) do
-    warn(state, "is waiting: #{error.message}")
-    Process.send_after(self(), :fetch, @token_pause_ms)
-    {:noreply, state}
   end
 
   defp fetched(state, {:error, error}), do: {:stop, error, state}
@@ -196,8 +230,11 @@ defmodule Weir.Subscription do
 
   # The culprit in a batch is unknown. When its leases end, the node delivers each event alone.
   defp after_exit(state, _crash) do
-    opts = [reason: "the subscriber has crashed", timeout: @stop_ms]
-    if match?([_], state.held), do: Queue.settle(state.queue, :nack, state.held, opts)
+    if match?([_], state.held) do
+      [{leases, opts}] = group_by_delay(state, state.held, reason: "the subscriber has crashed")
+      settle_at_stop(state, :nack, leases, opts)
+    end
+
     %{state | held: []}
   end
 
@@ -207,12 +244,13 @@ defmodule Weir.Subscription do
   defp cancel_fetch(state) do
     Task.shutdown(state.fetch, :brutal_kill)
 
-    case Queue.next(state.queue, state.request, state.opts.batch, timeout: @stop_ms) do
+    case Queue.next(state.queue, state.request, state.opts.batch, timeout: @stop_ms, lease?: true) do
       {:ok, answer} ->
         tell_gone(state, answer["gone"])
         Enum.map(answer["events"], & &1["lease"])
 
-      {:error, _error} ->
+      {:error, error} ->
+        warn(state, "could not look for events to give back: #{error.message}")
         []
     end
   end

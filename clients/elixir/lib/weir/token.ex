@@ -6,6 +6,8 @@ defmodule Weir.Token do
 
   alias Weir.{Config, Error}
 
+  @timeouts_max 16
+
   @typedoc "The reference tells equal tokens apart, and the function keeps the text out of logs."
   @type t :: {reference(), (() -> String.t())} | nil
 
@@ -13,9 +15,25 @@ defmodule Weir.Token do
   def start_link(config), do: GenServer.start_link(__MODULE__, config, name: name(config))
 
   @doc "Returns the current token, or a new one if the current one is `refused`."
-  @spec fetch(Config.t(), t()) :: {:ok, t()} | {:error, Error.t()}
-  def fetch(%Config{token: nil}, _refused), do: {:ok, nil}
-  def fetch(config, refused), do: GenServer.call(name(config), {:fetch, refused}, :infinity)
+  @spec fetch(Config.t(), t(), timeout()) :: {:ok, t()} | {:error, Error.t()}
+  def fetch(%Config{token: nil}, _refused, _timeout), do: {:ok, nil}
+
+  def fetch(config, refused, timeout) do
+    GenServer.call(
+      name(config),
+      {:fetch, refused},
+      if(config.renews?, do: timeout, else: :infinity)
+    )
+  catch
+    :exit, {:timeout, _call} -> failure("has timed out")
+  end
+
+  @doc "Removes the function's own message, which may contain a secret, from an error for the log."
+  @spec without_cause(Error.t()) :: Error.t()
+  def without_cause(%Error{reason: :no_token} = error),
+    do: %{error | message: hd(String.split(error.message, ":"))}
+
+  def without_cause(error), do: error
 
   @spec header(t()) :: {String.t(), String.t() | nil}
   def header(nil), do: {"Authorization", nil}
@@ -26,7 +44,7 @@ defmodule Weir.Token do
   @impl true
   def init(config) do
     Process.flag(:trap_exit, true)
-    {:ok, %{config: config, token: nil, task: nil, waiting: []}}
+    {:ok, %{config: config, token: nil, task: nil, limit: config.timeout, waiting: []}}
   end
 
   @impl true
@@ -34,13 +52,19 @@ defmodule Weir.Token do
     do: {:reply, {:ok, state.token}, state}
 
   def handle_call({:fetch, _refused}, from, state) do
-    task = state.task || start_task(state.config)
+    task = state.task || start_task(state)
     {:noreply, %{state | token: nil, task: task, waiting: [from | state.waiting]}}
   end
 
   @impl true
   def handle_info({ref, {:ok, token}}, state) when ref == state.task.ref,
     do: answer(%{state | token: token}, {:ok, token})
+
+  # The function may just be slow, so its next run gets more time.
+  def handle_info({ref, :timeout}, state) when ref == state.task.ref do
+    limit = min(2 * state.limit, @timeouts_max * state.config.timeout)
+    answer(%{state | limit: limit}, failure("has timed out"))
+  end
 
   def handle_info({ref, failure}, state) when ref == state.task.ref, do: answer(state, failure)
 
@@ -49,9 +73,9 @@ defmodule Weir.Token do
 
   def handle_info(_late, state), do: {:noreply, state}
 
-  defp start_task(config) do
+  defp start_task(%{config: config, limit: limit}) do
     task = Task.async(fn -> run(config.token) end)
-    Process.send_after(self(), {task.ref, failure("has timed out")}, config.timeout)
+    Process.send_after(self(), {task.ref, :timeout}, limit)
     task
   end
 

@@ -19,7 +19,7 @@ defmodule Weir.Worker do
 
   require Logger
 
-  alias Weir.{Error, Event, Subscription}
+  alias Weir.{Error, Event, Subscription, Token}
 
   @pause_ms 1_000
 
@@ -64,7 +64,8 @@ defmodule Weir.Worker do
         {:noreply, %{state | subscription: subscription}}
 
       {:error, error} when error.reason in [:unavailable, :no_token] ->
-        Logger.warning("weir: cannot subscribe to #{inspect(state.name)} yet: #{error.message}")
+        %Error{message: message} = Token.without_cause(error)
+        Logger.warning("weir: cannot subscribe to #{inspect(state.name)} yet: #{message}")
         Process.send_after(self(), :subscribe, @pause_ms)
         {:noreply, state}
 

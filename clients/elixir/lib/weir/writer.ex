@@ -2,7 +2,7 @@ defmodule Weir.Writer do
   @moduledoc false
   # Stores events and transactions. Only a key lets a write be sent twice.
 
-  alias Weir.{Attempts, Cluster, Codec, Committed, Config, Error, HTTP, Produced}
+  alias Weir.{Attempts, Cluster, Codec, Committed, Config, Error, HTTP, Produced, Serializer}
 
   @replicas_wait_ms 5_000
   @unreachable_version 2 ** 53 - 1
@@ -21,6 +21,7 @@ defmodule Weir.Writer do
     ]
 
     query = query ++ schedule ++ Keyword.take(opts, [:parent, :expect, :replicas])
+    events = Enum.map(events, &Serializer.prepare(&1, config.serializer, opts[:attributes]))
     request = produce_request(query, events, opts[:attributes], key)
 
     with {:ok, status, answer} <-
@@ -59,7 +60,7 @@ defmodule Weir.Writer do
 
   @spec transact(Config.t(), [Weir.part()], keyword()) :: Weir.result(Committed.t())
   def transact(config, parts, opts) do
-    parts = Enum.map(parts, &part/1)
+    parts = Enum.map(parts, &(&1 |> serialize(config.serializer) |> part()))
     appends? = Enum.any?(parts, &match?(%{events: [_ | _]}, &1))
     # Trims alone cannot have a key. A second attempt could remove the caller's later events.
     key = Keyword.validate!(opts, [:key])[:key] || if(appends?, do: Codec.random_key())
@@ -83,6 +84,11 @@ defmodule Weir.Writer do
         error
     end
   end
+
+  defp serialize(part, serializer) when elem(part, 0) == :append and is_list(elem(part, 2)),
+    do: put_elem(part, 2, Enum.map(elem(part, 2), &Serializer.prepare(&1, serializer, nil)))
+
+  defp serialize(part, _serializer), do: part
 
   defp part({:append, namespace, events}) when is_list(events),
     do: %{namespace: Codec.name(namespace), events: Enum.map(events, &Codec.new_event(&1, nil))}
@@ -123,7 +129,9 @@ defmodule Weir.Writer do
   end
 
   defp write(config, request, key, wait) do
-    case config |> Attempts.new(once?: key == nil, wait: wait) |> Attempts.run(request) do
+    opts = [once?: key == nil, wait: wait, bytes: IO.iodata_length(request.body)]
+
+    case config |> Attempts.new(opts) |> Attempts.run(request) do
       # The version is already too high for an earlier attempt that is still on its way.
       {{:error, %Error{problem: %{"expectation" => "too_low"}}} = conflict, _attempts} ->
         conflict

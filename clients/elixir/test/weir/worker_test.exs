@@ -102,6 +102,40 @@ defmodule Weir.WorkerTest do
     assert_receive {:events, [%{data: "a"}, %{data: "b"}]}
   end
 
+  test "ack_through covers the earlier events of the batch, and no later ones", %{name: name} do
+    {:ok, subscription} = Weir.subscribe(@client, name, self(), batch: 3, per_key: 3)
+    assert_receive {:events, [_, b, _]}
+    assert Weir.ack_through(subscription, b) == :ok
+    assert Weir.ack_through(subscription, b) == :ok
+    :ok = Weir.unsubscribe(subscription)
+    {:ok, _} = Weir.subscribe(@client, name, self(), batch: 3, per_key: 3)
+    assert_receive {:events, [%{data: "c"}]}
+  end
+
+  defmodule Terms do
+    @behaviour Weir.Serializer
+    def serialize(term), do: :erlang.term_to_binary(term)
+    def deserialize(bytes, type: type), do: {type, :erlang.binary_to_term(bytes)}
+  end
+
+  test "a serializer converts the data of writes, reads and subscriptions", %{name: name} do
+    urls = [System.fetch_env!("WEIR_TEST_URL")]
+    start_supervised!({Weir, name: Terms, urls: urls, serializer: Terms})
+    namespace = "/terms/" <> name
+    day = ~D[2026-01-01]
+    {:ok, _} = Weir.produce_batch(Terms, namespace, [day, "text", nil])
+    {:ok, _} = Weir.produce(Terms, namespace, day, attributes: [type: "day"])
+
+    {:ok, _} =
+      Weir.transact(Terms, [{:append, namespace, [%Weir.NewEvent{type: "t", data: {1}}]}])
+
+    expected = [{"Elixir.Date", day}, {nil, "text"}, nil, {"day", day}, {"t", {1}}]
+    assert Enum.map(Weir.stream(Terms, namespace), &Weir.Event.decode!/1) == expected
+    {:ok, _} = Weir.subscribe(Terms, name <> "-terms", self(), patterns: namespace)
+    assert_receive {:events, [event]}
+    assert Weir.Event.decode!(event) == hd(expected)
+  end
+
   test "a failure may have an empty reason", %{name: name} do
     {:ok, subscription} = Weir.subscribe(@client, name, self())
     assert_receive {:events, events}

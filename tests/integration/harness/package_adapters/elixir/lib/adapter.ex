@@ -4,7 +4,7 @@ defmodule Adapter do
   @client __MODULE__
   @classes ~w(bad_request denied not_found gone conflict version_conflict lease_lost
               unavailable unknown_outcome)a
-  @durations ~w(ack_wait retry_delay retry_delay_max idle delay)a
+  @durations ~w(ack_wait retry_delay retry_delay_max idle delay cancel_after)a
   @selections [:attributes, :any_attributes]
   @settings ~w(attempts ack_wait concurrency retry_delay retry_delay_max)a
 
@@ -21,12 +21,32 @@ defmodule Adapter do
         name: @client,
         urls: urls,
         timeout: round(seconds * 1000),
-        token: if(file, do: {File, :read!, [file]}, else: env["WEIR_TOKEN"]),
+        token: if(file, do: fn -> token(file) end, else: env["WEIR_TOKEN"]),
         ssl: if(env["ADAPTER_CA"], do: [cacertfile: env["ADAPTER_CA"]], else: []),
+        max_connections: String.to_integer(env["ADAPTER_MAX_CONNECTIONS"] || "32"),
         cluster: env["ADAPTER_CLUSTER"]
       )
 
     Enum.each(IO.stream(), &(&1 |> Weir.JSON.decode!() |> arguments() |> answer() |> say()))
+  end
+
+  defp token(file) do
+    if Process.whereis(:token_function),
+      do: System.halt("two calls of the token function overlap")
+
+    Process.register(self(), :token_function)
+
+    case String.trim(File.read!(file)) do
+      "fail" ->
+        raise "no token"
+
+      "hang" ->
+        IO.puts(:stderr, "token function hangs")
+        Process.sleep(:infinity)
+
+      token ->
+        token
+    end
   end
 
   defp arguments(object) do
@@ -66,6 +86,21 @@ defmodule Adapter do
   end
 
   defp failure(reason), do: %{error: "WeirError", detail: inspect(reason)}
+
+  defp run("produce", %{cancel_after: ms} = args) do
+    task = Task.async(fn -> run("produce", Map.delete(args, :cancel_after)) end)
+
+    case Task.yield(task, ms) || Task.shutdown(task, :brutal_kill) do
+      {:ok, result} -> result
+      nil -> {:ok, %{cancelled: true}}
+    end
+  end
+
+  defp run("produce_many", args) do
+    tasks = for events <- args.callers, do: Task.async(fn -> Enum.map(events, &produce_one/1) end)
+    say(%{item: %{started: true}})
+    {:ok, Task.await_many(tasks, :infinity)}
+  end
 
   defp run("produce", args) do
     data = args[:data] || unhex(args.hex)
@@ -127,7 +162,7 @@ defmodule Adapter do
         @client,
         args.name,
         args.patterns,
-        opts(args, @settings ++ @selections)
+        opts(args, [:update | @settings ++ @selections])
       )
 
   defp run("change", args),
@@ -147,6 +182,13 @@ defmodule Adapter do
   defp run("bench_read", args),
     do:
       {:ok, @client |> Weir.stream(args.namespace) |> Enum.reduce(0, &(byte_size(&1.data) + &2))}
+
+  defp produce_one(event) do
+    case run("produce", arguments(event)) do
+      {:ok, result} -> Map.take(result, [:id, :cancelled])
+      {:error, error} -> failure(error)
+    end
+  end
 
   defp work(args) do
     Process.flag(:trap_exit, true)
@@ -182,7 +224,7 @@ defmodule Adapter do
       end
 
     case result do
-      {:error, error} when error.reason != :lease_lost -> result
+      {:error, error} when error.reason not in [:lease_lost, :no_token] -> result
       _ -> work(subscription, args, jobs, count + 1)
     end
   end
