@@ -8,7 +8,6 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.io.UncheckedIOException;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
@@ -20,7 +19,10 @@ import java.util.Locale;
 import java.util.Map;
 import java.util.OptionalLong;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
 import java.util.function.BiFunction;
+import java.util.function.Supplier;
 import java.util.stream.StreamSupport;
 import weir.client.Committed;
 import weir.client.DeliveryOptions;
@@ -86,7 +88,10 @@ final class Adapter {
             .timeout(seconds(JSON.readTree(env.get("ADAPTER_TIMEOUT"))))
             .token(env.get("WEIR_TOKEN"));
     if (env.containsKey("ADAPTER_TOKEN_FILE")) {
-      builder.token(() -> readFile(env.get("ADAPTER_TOKEN_FILE")));
+      builder.token(new TokenFile(Path.of(env.get("ADAPTER_TOKEN_FILE"))));
+    }
+    if (env.containsKey("ADAPTER_MAX_CONNECTIONS")) {
+      builder.maxConnections(Integer.parseInt(env.get("ADAPTER_MAX_CONNECTIONS")));
     }
     if (env.containsKey("ADAPTER_CA")) {
       builder.trustedCertificates(Path.of(env.get("ADAPTER_CA")));
@@ -105,6 +110,7 @@ final class Adapter {
       case "pause" -> pause();
       case "limit_rate" -> limitRate();
       case "change" -> client.changeSubscription(text("name"), delivery());
+      case "bench_callers" -> benchCallers();
       case "bench_produce" -> produceBatches();
       default -> {
         return ask();
@@ -115,7 +121,9 @@ final class Adapter {
 
   private Object ask() {
     return switch (text("do")) {
-      case "produce", "produce_batch" -> produce();
+      case "produce", "produce_batch" ->
+          command.hasNonNull("cancel_after") ? produceUntilCancelled() : produce();
+      case "produce_many" -> produceMany();
       case "pattern_of" -> WeirClient.patternOf(namespace);
       case "increment" ->
           outcome(
@@ -136,7 +144,8 @@ final class Adapter {
   }
 
   private void subscribe() {
-    var options = SubscriptionOptions.matching(patterns()).delivery(delivery());
+    var options =
+        SubscriptionOptions.matching(patterns()).delivery(delivery()).update(flag("update"));
     for (var attribute : command.path("attributes").properties()) {
       for (String value : strings(attribute.getValue())) {
         options = options.attribute(attribute.getKey(), value);
@@ -204,6 +213,76 @@ final class Adapter {
         .put("count", produced.count())
         .put("timer", produced.timer().orElse(null))
         .put("due", produced.due().map(Instant::toString).orElse(null));
+  }
+
+  private JsonNode produceUntilCancelled() {
+    var result = new CompletableFuture<JsonNode>();
+    Thread caller = start(this::produce, result);
+    try {
+      caller.join(seconds(command.get("cancel_after")).toMillis());
+      boolean cancelled = !result.isDone();
+      caller.interrupt();
+      caller.join();
+      return cancelled && result.isCompletedExceptionally()
+          ? JSON.createObjectNode().put("cancelled", true)
+          : await(result);
+    } catch (InterruptedException e) {
+      throw new IllegalStateException(e);
+    }
+  }
+
+  private List<List<JsonNode>> produceMany() {
+    var results = new ArrayList<CompletableFuture<List<JsonNode>>>();
+    for (JsonNode events : command.get("callers")) {
+      var result = new CompletableFuture<List<JsonNode>>();
+      start(
+          () -> StreamSupport.stream(events.spliterator(), false).map(this::produceOne).toList(),
+          result);
+      results.add(result);
+    }
+    say("item", Map.of("started", true));
+    return results.stream().map(Adapter::await).toList();
+  }
+
+  private JsonNode produceOne(JsonNode event) {
+    try {
+      Object result = new Adapter(client, ((ObjectNode) event).put("do", "produce")).run();
+      return ((ObjectNode) result).retain("id", "cancelled");
+    } catch (WeirException | UncheckedIOException e) {
+      return describe(e);
+    }
+  }
+
+  private void benchCallers() {
+    String text = "x".repeat(integer("size"));
+    var results = new ArrayList<CompletableFuture<Void>>();
+    for (int caller = 0; caller < integer("callers"); caller++) {
+      var result = new CompletableFuture<Void>();
+      start(
+          () -> {
+            for (int left = integer("count"); left > 0; left--) {
+              client.produce(namespace, NewEvent.text(text));
+            }
+            return null;
+          },
+          result);
+      results.add(result);
+    }
+    results.forEach(Adapter::await);
+  }
+
+  private static <T> Thread start(Supplier<T> work, CompletableFuture<T> result) {
+    var thread = new Thread(() -> result.completeAsync(work, Runnable::run));
+    thread.start();
+    return thread;
+  }
+
+  private static <T> T await(CompletableFuture<T> result) {
+    try {
+      return result.join();
+    } catch (CompletionException e) {
+      throw e.getCause() instanceof RuntimeException cause ? cause : e;
+    }
   }
 
   private void produceBatches() {
@@ -382,14 +461,6 @@ final class Adapter {
 
   private static Long orNull(OptionalLong value) {
     return value.isPresent() ? value.getAsLong() : null;
-  }
-
-  private static String readFile(String path) {
-    try {
-      return Files.readString(Path.of(path));
-    } catch (IOException e) {
-      throw new UncheckedIOException(e);
-    }
   }
 
   private static ObjectNode item(Event event) {

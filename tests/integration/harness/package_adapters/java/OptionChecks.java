@@ -1,6 +1,7 @@
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import weir.client.Event;
 import weir.client.Expect;
@@ -21,6 +22,7 @@ final class OptionChecks {
     try (WeirClient client = WeirClient.builder(urls).build()) {
       selectsEvents(client);
       updatesAfterATrim(client);
+      closesReadersBesideWrites(client);
       selectsJobs(client);
     }
   }
@@ -53,6 +55,22 @@ final class OptionChecks {
         "/n", UpdateOptions.defaults().onGone(removal -> gone.add(removal.names())), count);
     expect(gone, "/n");
     expect(texts(client, ReadOptions.matching("/n").fromNumber(2)), "b", "1", "2");
+  }
+
+  private static void closesReadersBesideWrites(WeirClient client) {
+    var reads =
+        CompletableFuture.runAsync(
+            () -> {
+              for (int i = 0; i < 5000; i++) {
+                try (var reader = client.read("/a")) {
+                  reader.iterator().next();
+                }
+              }
+            });
+    while (!reads.isDone()) {
+      client.produce("/beside", NewEvent.text("x"));
+    }
+    reads.join();
   }
 
   private static void selectsJobs(WeirClient client) {

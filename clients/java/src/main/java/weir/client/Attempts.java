@@ -4,18 +4,25 @@ import static java.lang.System.Logger.Level.WARNING;
 
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
+import java.net.SocketTimeoutException;
 import java.security.cert.CertificateException;
 import java.util.LinkedHashMap;
 import java.util.Map;
+import java.util.Objects;
 import java.util.Set;
 import java.util.StringJoiner;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ThreadLocalRandom;
+import java.util.function.Supplier;
 
 /** The attempts at one request: chooses the node, and decides whether to send the request again. */
 final class Attempts {
   static final long FOREVER = Long.MAX_VALUE / 4;
   private static final long SILENCE_MILLIS_MAX = 10_000;
   private static final long PAUSE_MILLIS_MAX = 1000;
+  private static final long FIRST_CONNECT_MILLIS_MAX = 5000;
+  private static final long RETRY_AFTER_SECONDS_MAX = 10;
+  private static final long UPLOAD_BYTES_PER_MILLI = 16;
   private static final long STOP_SILENCE_MILLIS = 5000;
   private static final long STOP_RETRY_MILLIS = 2000;
 
@@ -28,14 +35,29 @@ final class Attempts {
   private final long timeoutMillis;
   private final long waitMillis;
   private final Cancellation cancellation;
-  private final Map<String, Exception> failures = new LinkedHashMap<>();
+  private final Map<Node, Exception> failures = new LinkedHashMap<>();
   private long deadline;
   private long count;
+  private long silenceMillis;
+  private long timeoutsInARow;
+  private long retryAfterMillis;
+  private Runnable lane; // frees the lane that the first attempt holds
+  private boolean isLease;
   private boolean repeatable = true;
   private boolean inDoubt;
 
   private interface Decoder<T> {
     T decode(Exchange answer) throws IOException;
+  }
+
+  /** The node of an attempt. The ticket is null if the attempt is outside the pool. */
+  private record Place(Node node, CompletableFuture<Void> ticket) implements AutoCloseable {
+    @Override
+    public void close() {
+      if (ticket != null) {
+        node.release(ticket);
+      }
+    }
   }
 
   /** The node may stay silent for {@code waitMillis} on purpose. */
@@ -51,7 +73,38 @@ final class Attempts {
   static Attempts whileStopping(Cluster cluster) {
     var attempts = new Attempts(cluster, 2 * STOP_SILENCE_MILLIS, 0, new Cancellation());
     attempts.deadline = Cluster.nowMillis() + STOP_RETRY_MILLIS;
-    return attempts;
+    return attempts.forLease();
+  }
+
+  /** A request about leases needs no place, and outlasts failures of the token function. */
+  Attempts forLease() {
+    isLease = true;
+    return this;
+  }
+
+  /** Continues a call that has already waited elsewhere. */
+  Attempts until(long callDeadline) {
+    deadline = callDeadline;
+    if (Cluster.nowMillis() >= deadline) {
+      throw busy();
+    }
+    return this;
+  }
+
+  Attempts inLane(Runnable free) {
+    lane = free;
+    return this;
+  }
+
+  static long pauseMillis(long round) {
+    long longest = Math.min(PAUSE_MILLIS_MAX, 25L << Math.min(round, 10));
+    return ThreadLocalRandom.current().nextLong(longest / 2, longest);
+  }
+
+  static UnknownOutcomeException unknownOutcome(Throwable cause, String key, String advice) {
+    String remedy = key != null ? "try again with the key " + key : advice;
+    return new UnknownOutcomeException(
+        "the write may have been stored: " + cause.getMessage() + "; " + remedy, key, cause);
   }
 
   static long silenceMillis(long timeoutMillis) {
@@ -63,6 +116,8 @@ final class Attempts {
     deadline = Cluster.nowMillis() + waitMillis + timeoutMillis;
     failures.clear();
     count = 0;
+    timeoutsInARow = 0;
+    silenceMillis = silenceMillis(Math.min(timeoutMillis, cluster.timeoutMillis));
   }
 
   /** Returns whether an attempt without an answer may have had its effect. */
@@ -90,9 +145,28 @@ final class Attempts {
           || (e instanceof VersionConflictException conflict && conflict.isExpectationTooLow())) {
         throw e;
       }
-      String remedy = repeatable ? "try again with the key " + request.key() : advice;
-      throw new UnknownOutcomeException(
-          "the write may have been stored: " + e.getMessage() + "; " + remedy, request.key(), e);
+      throw unknownOutcome(e, request.key(), advice);
+    }
+  }
+
+  /**
+   * Makes one attempt at a write without a key. It asks for the request once it has a place and a
+   * token, and returns null if it gets no request or token. After an exception, see isInDoubt.
+   */
+  ObjectNode writeOnce(Supplier<Request> source) {
+    repeatable = false;
+    try (Place place = takePlace(true)) {
+      Tokens.Token token = cluster.tokens.peek();
+      Request request = token == null ? null : source.get();
+      try {
+        return request == null ? null : attempt(place.node, request, token, Attempts::receipt);
+      } catch (IOException | WeirException e) {
+        cancellation.check();
+        if (!(e instanceof WeirException answer) || isNodesFault(answer)) {
+          leave(place.node, e);
+        }
+        throw unavailable(null, e);
+      }
     }
   }
 
@@ -106,24 +180,58 @@ final class Attempts {
   }
 
   /** Moves on to the next node, after a pause if all have failed; or throws if it must give up. */
-  void failed(String node, Exception error) {
+  void failed(Node node, Exception error) {
     cancellation.check();
-    if (failures.put(node, error) == null) {
-      Cluster.LOG.log(WARNING, node + " has failed: " + error.getMessage());
-    }
-    cluster.leave(node);
+    leave(node, error);
     int nodes = cluster.nodes.size();
     long left = deadline - Cluster.nowMillis();
     boolean hopeless = failures.values().stream().filter(Attempts::isPermanent).count() == nodes;
     if (left <= 0 || hopeless || (inDoubt && !repeatable)) {
-      var message = new StringJoiner("; ", "no node has served the request (", ")");
-      failures.forEach((url, failure) -> message.add(url + ": " + failure.getMessage()));
-      throw new UnavailableException(message.toString(), error);
+      throw unavailable(null, error);
+    }
+    timeoutsInARow = error instanceof SocketTimeoutException ? timeoutsInARow + 1 : 0;
+    if (timeoutsInARow == nodes) { // the network may just be slow
+      timeoutsInARow = 0;
+      silenceMillis = Math.min(2 * silenceMillis, cluster.timeoutMillis);
     }
     if (++count % nodes == 0) {
-      long pause = Math.min(PAUSE_MILLIS_MAX, 25L << Math.min(count / nodes, 10));
-      cancellation.sleep(Math.min(left, ThreadLocalRandom.current().nextLong(pause / 2, pause)));
+      cancellation.sleep(Math.min(left, Math.max(pauseMillis(count / nodes), retryAfterMillis)));
+      retryAfterMillis = 0;
     }
+  }
+
+  private void leave(Node node, Exception error) {
+    Exception earlier = failures.put(node, error);
+    if (earlier == null || !Objects.equals(earlier.getMessage(), error.getMessage())) {
+      Cluster.LOG.log(WARNING, node + " has failed: " + error.getMessage());
+    }
+    cluster.leave(node);
+  }
+
+  private UnavailableException unavailable(String firstCause, Exception error) {
+    var message = new StringJoiner("; ", "no node has served the request (", ")");
+    if (firstCause != null) {
+      message.add(firstCause);
+    }
+    failures.forEach((node, failure) -> message.add(node + ": " + failure.getMessage()));
+    return new UnavailableException(message.toString(), error);
+  }
+
+  private UnavailableException busy() {
+    return unavailable(
+        "all " + cluster.places + " connections were busy: see maxConnections", null);
+  }
+
+  private static boolean isRefusal(WeirException answer) {
+    return answer.status() == 429 || REFUSALS.contains(answer.type());
+  }
+
+  private static boolean leavesDoubt(WeirException answer) {
+    return !isRefusal(answer) && answer.status() >= 500 && answer.status() != 501;
+  }
+
+  private static boolean isNodesFault(WeirException answer) {
+    return isRefusal(answer) || leavesDoubt(answer);
   }
 
   private static boolean isPermanent(Throwable error) {
@@ -134,22 +242,27 @@ final class Attempts {
   }
 
   private <T> T send(Request request, Decoder<T> decoder) {
+    deadline += uploadMillis(request);
     int lastDenial = 0;
     while (true) {
-      String node = cluster.current();
-      Tokens.Token token = cluster.tokens.get();
-      boolean old = cluster.identity.isOld(node);
+      Tokens.Token token;
+      Place place;
       try {
-        if (old) {
-          compareStatus(node, token);
-        }
-        return attempt(node, request, token, old ? null : cluster.identity.uuid(), decoder);
+        token = token();
+        place = takePlace(!isLease && !isHeld(request));
+      } catch (RuntimeException | Error e) {
+        freeLane();
+        throw e;
+      }
+      token = Objects.requireNonNullElse(cluster.tokens.peek(), token); // the wait may be long
+      Node node = place.node;
+      boolean old = cluster.identity.isOld(node);
+      Exception failure;
+      try (place) {
+        return attempt(node, request, token, decoder);
       } catch (IOException e) {
-        failed(node, e);
+        failure = e;
       } catch (WeirException e) {
-        if (e.status() == 401) {
-          cluster.tokens.discard(token);
-        }
         // A token that expires during a request gets 403, and only the repeat gets 401.
         if (e.status() != lastDenial && (e.status() == 401 || (e.status() == 403 && repeatable))) {
           lastDenial = e.status();
@@ -158,42 +271,131 @@ final class Attempts {
         if (e.status() == 501 && !old && cluster.identity.isOld(node)) {
           continue;
         }
-        if (!REFUSALS.contains(e.type())) {
-          if (e.status() < 500 || e.status() == 501) {
-            throw e;
-          }
-          inDoubt = true;
+        if (!isNodesFault(e)) {
+          throw e;
         }
-        failed(node, e);
+        failure = e;
+      } finally {
+        freeLane();
       }
+      failed(node, failure);
       lastDenial = 0; // the new token may expire during an outage
     }
   }
 
-  private <T> T attempt(
-      String node, Request request, Tokens.Token token, String uuid, Decoder<T> decoder)
+  private void freeLane() {
+    Runnable free = lane;
+    lane = null;
+    if (free != null) {
+      free.run();
+    }
+  }
+
+  private Tokens.Token token() {
+    cluster.checkOpen();
+    return isLease || timeoutMillis == FOREVER
+        ? cluster.tokens.insist(deadline, cancellation)
+        : cluster.tokens.get(cancellation);
+  }
+
+  /** The answer to such a request is late on purpose, so it does not show that a node is silent. */
+  private boolean isHeld(Request request) {
+    return waitMillis > 0 || request.waitsForCursor();
+  }
+
+  private Place takePlace(boolean pooled) {
+    while (pooled) {
+      Node node = cluster.current();
+      var place = new Place(node, node.requestPlace());
+      boolean kept = false;
+      try {
+        kept = awaitPlace(place);
+        if (kept) {
+          return place;
+        }
+      } finally {
+        if (!kept) {
+          place.close();
+        }
+      }
+    }
+    return new Place(cluster.current(), null);
+  }
+
+  /** Returns false if the client has left the node in the meantime. */
+  private boolean awaitPlace(Place place) {
+    while (true) {
+      long left = deadline - Cluster.nowMillis();
+      boolean granted = cancellation.await(place.ticket, Math.min(left, silenceMillis + 1));
+      cluster.checkOpen();
+      if (!granted && Cluster.nowMillis() >= deadline) {
+        throw busy();
+      }
+      boolean isCurrent = cluster.current() == place.node;
+      if (granted || !isCurrent) {
+        return isCurrent;
+      }
+    }
+  }
+
+  private <T> T attempt(Node node, Request request, Tokens.Token token, Decoder<T> decoder)
       throws IOException {
+    if (!isHeld(request)) {
+      node.expectAnswer();
+    }
+    boolean old = cluster.identity.isOld(node);
+    if (old) {
+      compareStatus(node, token);
+    }
     // Without a second attempt, there is nothing to save time for.
-    Exchange exchange = newExchange(node, waitMillis + (repeatable ? silence() : timeoutMillis));
+    long patience =
+        waitMillis + uploadMillis(request) + (repeatable ? silenceMillis : timeoutMillis);
+    Exchange exchange = newExchange(node, patience);
     try {
-      exchange.start(cluster.http(), request, token.secret, uuid, cluster.identity.lastId());
+      String uuid = old ? null : cluster.identity.uuid();
+      exchange.start(request, token.secret, uuid, cluster.identity.lastId());
       cluster.identity.noteHead(exchange);
+      if (exchange.status() == 401) {
+        cluster.tokens.discard(token);
+      }
       if (exchange.status() >= 300) {
-        throw WeirException.of(exchange.status(), exchange.document());
+        throw refusal(exchange);
       }
       if (cluster.identity.uuid() == null && cluster.identity.isOld(node)) {
         learnCluster(node, token);
         cancellation.watch(exchange);
       }
       return decoder.decode(exchange);
-    } catch (IOException | RuntimeException e) {
-      inDoubt |= !exchange.withdraw() && !(e instanceof WeirException);
+    } catch (IOException | RuntimeException | Error e) {
+      inDoubt |= e instanceof WeirException answer ? leavesDoubt(answer) : exchange.wasSent();
       exchange.close();
       throw e;
     }
   }
 
-  private void learnCluster(String node, Tokens.Token token) {
+  /** The status 429 means that nothing has happened, whatever follows it. */
+  private WeirException refusal(Exchange answer) throws IOException {
+    if (answer.status() != 429) {
+      return WeirException.of(answer.status(), answer.document());
+    }
+    long seconds =
+        answer
+            .header("retry-after")
+            .filter(text -> text.matches("\\d{1,18}"))
+            .map(Long::valueOf)
+            .orElse(0L);
+    retryAfterMillis =
+        Math.max(retryAfterMillis, 1000 * Math.min(seconds, RETRY_AFTER_SECONDS_MAX));
+    return new WeirException(
+        Json.object().put("status", 429).put("detail", "HTTP status 429, too many requests"));
+  }
+
+  /** The end of an upload waits unseen in the system's buffers, so it gets time by its size. */
+  private long uploadMillis(Request request) {
+    return Math.min(request.body().length / UPLOAD_BYTES_PER_MILLI, silenceMillis);
+  }
+
+  private void learnCluster(Node node, Tokens.Token token) {
     try {
       compareStatus(node, token);
     } catch (IOException ignored) {
@@ -201,18 +403,18 @@ final class Attempts {
     }
   }
 
-  private void compareStatus(String node, Tokens.Token token) throws IOException {
-    try (Exchange exchange = newExchange(node, silence())) {
-      exchange.start(cluster.http(), Request.get("/status"), token.secret, null, null);
+  private void compareStatus(Node node, Tokens.Token token) throws IOException {
+    try (Exchange exchange = newExchange(node, silenceMillis)) {
+      exchange.start(Request.get("/status"), token.secret, null, null);
       cluster.identity.noteStatus(exchange);
     }
   }
 
-  private long silence() {
-    return silenceMillis(Math.min(timeoutMillis, cluster.timeoutMillis));
-  }
-
-  private Exchange newExchange(String node, long silenceMillis) {
-    return cancellation.watch(new Exchange(node, silenceMillis));
+  private Exchange newExchange(Node node, long answerMillis) {
+    // Only in the first round may another node be the faster choice.
+    boolean hurries = cluster.nodes.size() > Math.max(count, 1);
+    long connect = hurries ? Math.min(silenceMillis, FIRST_CONNECT_MILLIS_MAX) : silenceMillis;
+    return cancellation.watch(
+        new Exchange(node, new Exchange.Limits(connect, silenceMillis, answerMillis)));
   }
 }

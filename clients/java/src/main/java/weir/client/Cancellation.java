@@ -3,11 +3,13 @@ package weir.client;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import java.util.concurrent.CancellationException;
-import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeoutException;
 
 /** Lets another thread end the requests and pauses of a reader or worker. */
 final class Cancellation {
-  private final CountDownLatch cancelled = new CountDownLatch(1);
+  private final CompletableFuture<Void> cancelled = new CompletableFuture<>();
   private volatile Exchange current;
 
   /** Restores the thread's interrupt status, and returns the exception to throw. */
@@ -17,19 +19,24 @@ final class Cancellation {
   }
 
   void cancel() {
-    cancelled.countDown();
+    cancelled.complete(null);
     if (current != null) {
       current.close();
     }
   }
 
   boolean isCancelled() {
-    return cancelled.getCount() == 0;
+    return cancelled.isDone();
   }
 
   /** Throws CancellationException after a cancellation or an interrupt. */
   void check() {
-    sleep(0);
+    if (Thread.currentThread().isInterrupted()) {
+      throw interrupted();
+    }
+    if (isCancelled()) {
+      throw new CancellationException("closed");
+    }
   }
 
   Exchange watch(Exchange exchange) {
@@ -39,12 +46,24 @@ final class Cancellation {
   }
 
   void sleep(long millis) {
-    try {
-      if (cancelled.await(millis, MILLISECONDS)) {
-        throw new CancellationException("closed");
+    await(new CompletableFuture<>(), millis);
+  }
+
+  /** Returns whether the future has ended in time, in whatever way. */
+  boolean await(CompletableFuture<?> future, long millis) {
+    if (!future.isDone()) {
+      var either = CompletableFuture.anyOf(future, cancelled);
+      try {
+        either.get(millis, MILLISECONDS);
+      } catch (InterruptedException e) {
+        Thread.currentThread().interrupt();
+      } catch (ExecutionException | TimeoutException ignored) {
+        // The future tells its owner.
+      } finally {
+        either.complete(null); // lets both futures forget it
       }
-    } catch (InterruptedException e) {
-      throw interrupted();
     }
+    check();
+    return future.isDone();
   }
 }

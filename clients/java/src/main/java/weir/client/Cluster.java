@@ -5,7 +5,7 @@ import static java.lang.System.Logger.Level.WARNING;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.io.IOException;
-import java.net.http.HttpClient;
+import java.net.SocketTimeoutException;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -18,25 +18,31 @@ final class Cluster {
   private static final long PROBE_MILLIS = 2000;
   private static final long SEARCH_PAUSE_MILLIS = 5000;
 
-  final List<String> nodes;
+  final List<Node> nodes;
   final Tokens tokens;
   final Identity identity;
   final long timeoutMillis;
+  final int places;
+  final Threads threads;
+  final Sharing sharing = new Sharing(this);
+  final Futures futures = new Futures(this);
+  final Subscriptions subscriptions = new Subscriptions(this);
   final Set<EventReader> readers = ConcurrentHashMap.newKeySet();
   final Set<Worker> workers = ConcurrentHashMap.newKeySet();
   private final Set<String> warnings = ConcurrentHashMap.newKeySet();
-  private final AtomicReference<String> current;
-  private volatile HttpClient http;
+  private final AtomicReference<Node> current;
+  private volatile boolean closed;
+  private volatile long probeMillis = PROBE_MILLIS;
   private volatile boolean closing;
   private volatile long nextSearchMillis = nowMillis();
 
-  Cluster(
-      HttpClient http, List<String> nodes, Tokens tokens, Identity identity, long timeoutMillis) {
-    this.http = http;
+  Cluster(List<Node> nodes, Tokens tokens, Identity identity, long timeoutMillis, int places) {
     this.nodes = nodes;
     this.tokens = tokens;
     this.identity = identity;
     this.timeoutMillis = timeoutMillis;
+    this.places = places;
+    threads = new Threads(places);
     current = new AtomicReference<>(nodes.get(0));
   }
 
@@ -44,20 +50,36 @@ final class Cluster {
     return System.nanoTime() / 1_000_000;
   }
 
-  HttpClient http() {
-    HttpClient open = http;
-    if (open == null) {
-      throw new IllegalStateException("the client is closed");
-    }
-    return open;
+  static IllegalStateException closedError() {
+    return new IllegalStateException("the client is closed");
   }
 
-  String current() {
+  void checkOpen() {
+    if (closed) {
+      throw closedError();
+    }
+  }
+
+  /** Callers that are interrupted early never see a timeout, so a silence counts across calls. */
+  Node current() {
+    Node node = current.get();
+    long limit = Attempts.silenceMillis(timeoutMillis);
+    if (node.endSilenceOf(limit)) {
+      LOG.log(WARNING, node + " has failed: silent for " + limit + " ms");
+      leave(node);
+    }
     return current.get();
   }
 
-  void leave(String node) {
-    current.compareAndSet(node, nodes.get((nodes.indexOf(node) + 1) % nodes.size()));
+  void leave(Node node) {
+    change(node, nodes.get((nodes.indexOf(node) + 1) % nodes.size()));
+  }
+
+  private void change(Node from, Node to) {
+    if (current.compareAndSet(from, to)) {
+      from.leave();
+      to.noteProgress(); // a late request may have begun a silence after the node was left
+    }
   }
 
   /**
@@ -69,29 +91,40 @@ final class Cluster {
       return false;
     }
     Request request = Request.get("/readyz?read&reach=" + (reach.asInt() + 1));
-    for (String node : nodes) {
-      if (probe(node, request, null, cancellation)
-          && (subscription == null || knows(node, subscription, cancellation))) {
-        current.set(node);
-        return true;
+    boolean timedOut = false;
+    for (Node node : nodes) {
+      try {
+        if (probe(node, request, null, cancellation)
+            && (subscription == null || knows(node, subscription, cancellation))) {
+          change(current.get(), node);
+          return true;
+        }
+      } catch (IOException e) {
+        cancellation.check();
+        timedOut |= e instanceof SocketTimeoutException;
       }
+    }
+    if (timedOut) {
+      long longer = Math.min(2 * probeMillis, Attempts.silenceMillis(timeoutMillis));
+      probeMillis = Math.max(PROBE_MILLIS, longer);
     }
     nextSearchMillis = nowMillis() + SEARCH_PAUSE_MILLIS;
     return false;
   }
 
-  private boolean knows(String node, String subscription, Cancellation cancellation) {
+  private boolean knows(Node node, String subscription, Cancellation cancellation)
+      throws IOException {
     Request request = Request.get("/subscriptions/" + Parameters.escape(subscription));
-    return probe(node, request, tokens.get().secret, cancellation);
+    Tokens.Token token = tokens.peek();
+    return token != null && probe(node, request, token.secret, cancellation);
   }
 
-  private boolean probe(String node, Request request, String token, Cancellation cancellation) {
-    try (Exchange exchange = cancellation.watch(new Exchange(node, PROBE_MILLIS))) {
-      exchange.start(http(), request, token, identity.uuid(), null);
+  private boolean probe(Node node, Request request, String token, Cancellation cancellation)
+      throws IOException {
+    var limits = new Exchange.Limits(probeMillis, probeMillis, probeMillis);
+    try (Exchange exchange = cancellation.watch(new Exchange(node, limits))) {
+      exchange.start(request, token, identity.uuid(), null);
       return exchange.status() == 200;
-    } catch (IOException e) {
-      cancellation.check();
-      return false;
     }
   }
 
@@ -134,7 +167,12 @@ final class Cluster {
   private void finishClosing() {
     if (closing && workers.isEmpty()) {
       readers.forEach(EventReader::close);
-      http = null; // in Java 17, only the garbage collector can close an HttpClient
+      futures.awaitAll();
+      closed = true;
+      sharing.close();
+      tokens.close();
+      threads.close();
+      nodes.forEach(Node::close);
     }
   }
 }

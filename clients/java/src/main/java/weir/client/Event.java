@@ -3,6 +3,7 @@ package weir.client;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.io.UncheckedIOException;
 import java.time.Instant;
@@ -78,13 +79,22 @@ public final class Event {
   }
 
   /**
-   * Parses the data with Jackson's defaults. For other settings, give {@link #data} to your mapper.
+   * Parses the data with Jackson's defaults, which refuse unknown fields and {@code java.time}.
    *
    * @throws UncheckedIOException if the data is not JSON of this type
    */
   public <T> T json(Class<T> type) {
+    return json(type, Json.MAPPER);
+  }
+
+  /**
+   * Parses the data with the application's mapper.
+   *
+   * @throws UncheckedIOException if the data is not JSON of this type
+   */
+  public <T> T json(Class<T> type, ObjectMapper mapper) {
     try {
-      return Json.MAPPER.readValue(data(), type);
+      return mapper.readValue(data(), type);
     } catch (IOException e) {
       throw new UncheckedIOException(e);
     }

@@ -1,251 +1,240 @@
 package weir.client;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
-import java.io.ByteArrayInputStream;
 import java.io.IOException;
 import java.io.InputStream;
-import java.net.ConnectException;
-import java.net.http.HttpClient;
-import java.net.http.HttpRequest;
-import java.net.http.HttpResponse;
-import java.net.http.HttpTimeoutException;
 import java.nio.ByteBuffer;
-import java.util.Collections;
-import java.util.Iterator;
-import java.util.List;
-import java.util.Objects;
 import java.util.Optional;
-import java.util.concurrent.BlockingQueue;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Flow;
-import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicReference;
 
 /**
- * One request to one node, and the body of its answer.
- *
- * <p>Unlike the streams of HttpClient, it limits the node's silence, obeys interrupts, and knows
- * whether the request has left. It reads only a few buffers ahead. Any thread may close it.
+ * One request to one node, and the body of its answer. It limits the node's silence, obeys
+ * interrupts, and knows whether the request has left. Any thread may close it.
  */
 final class Exchange extends InputStream {
-  private static final int PIECES_AHEAD = 16;
   private static final int DOCUMENT_BYTES_MAX = 512 << 20;
-  private static final int WHOLE_BODY_BYTES_MAX = 1 << 20; // each write copies the whole rest
-  private static final Object END = new Object();
+  private static final int PIECE_BYTES = 64 << 10;
+  private static final long EARLY_ANSWER_MILLIS = 100;
 
-  final String node;
-  private final long silenceMillis;
+  /** Until then, the system's buffers may be all that takes an upload. */
+  private static final long PROGRESS_AFTER_MILLIS = 1000;
 
-  /** Gets the head of the answer, its buffers and END; or a Throwable at any time. */
-  private final BlockingQueue<Object> arrivals = new LinkedBlockingQueue<>();
+  /**
+   * Time limits, in milliseconds.
+   *
+   * @param connect for the TCP handshake
+   * @param open for each other step of a new connection
+   * @param answer for each silence from then on
+   */
+  record Limits(long connect, long open, long answer) {}
 
-  private final CompletableFuture<Flow.Subscription> subscription = new CompletableFuture<>();
-  private final AtomicBoolean maySend = new AtomicBoolean(true);
-  private volatile long lastUploadMillis = Cluster.nowMillis();
-  private volatile CompletableFuture<?> response;
-  private volatile boolean complete;
-  private HttpResponse.ResponseInfo head;
-  private Iterator<ByteBuffer> buffers = Collections.emptyIterator();
-  private ByteBuffer buffer = ByteBuffer.allocate(0);
+  private enum Body {
+    SIZED,
+    FIRST_CHUNK,
+    CHUNKED,
+    UNTIL_CLOSE,
+    DONE
+  }
 
-  private record Piece(List<ByteBuffer> buffers) {}
+  final Node node;
+  private final Limits limits;
 
-  Exchange(String node, long silenceMillis) {
+  /** The thread that takes the connection out of here closes it or gives it back, never both. */
+  private final AtomicReference<Connection> owned = new AtomicReference<>();
+
+  private volatile boolean closed;
+  private Connection connection;
+  private Connection.Head head;
+  private Body body;
+  private long left; // of the body or the chunk
+  private boolean sent;
+
+  Exchange(Node node, Limits limits) {
     this.node = node;
-    this.silenceMillis = silenceMillis;
+    this.limits = limits;
   }
 
   /** Sends the request, and waits for the head of the answer. */
-  void start(HttpClient http, Request request, String token, String cluster, String lastId)
-      throws IOException {
-    var sent =
-        request
-            .head(node, token, cluster, lastId)
-            .method(request.method(), new Sender(request.body()))
-            .build();
-    var future =
-        http.sendAsync(
-            sent,
-            info -> {
-              arrivals.add(info);
-              return HttpResponse.BodySubscribers.fromSubscriber(new Receiver());
-            });
-    response = future;
-    future.whenComplete(
-        (ignored, error) -> {
-          if (error != null) {
-            arrivals.add(Objects.requireNonNullElse(error.getCause(), error));
-          }
-        });
-    head = (HttpResponse.ResponseInfo) take();
+  void start(Request request, String token, String cluster, String lastId) throws IOException {
+    try {
+      connect();
+      connection.wire.silenceMillis = limits.answer();
+      String prefix = connection.targetPrefix();
+      head =
+          send(request.head(prefix, node.uri.getRawAuthority(), token, cluster, lastId), request);
+      node.noteProgress();
+      beginBody();
+    } catch (IOException e) {
+      throw unlessInterrupted(e);
+    }
   }
 
   int status() {
-    return head.statusCode();
+    return head.status();
   }
 
-  Optional<String> cluster() {
-    return head.headers().firstValue("Weir-Cluster");
+  /** The name must be in lower case. */
+  Optional<String> header(String name) {
+    return Optional.ofNullable(head.headers().get(name));
   }
 
-  Optional<String> lastId() {
-    return head.headers().firstValue("Weir-Last-Id");
-  }
-
-  /** Keeps the request's body from being sent. Returns false if it is too late for that. */
-  boolean withdraw() {
-    return maySend.getAndSet(false);
+  /** Returns whether any byte of the request may have reached the node. */
+  boolean wasSent() {
+    return sent;
   }
 
   byte[] document() throws IOException {
-    return readNBytes(DOCUMENT_BYTES_MAX);
+    return readNBytes(
+        body == Body.SIZED ? (int) Math.min(left, DOCUMENT_BYTES_MAX) : DOCUMENT_BYTES_MAX);
   }
 
   @Override
   public int read() throws IOException {
-    return fill() ? buffer.get() & 0xff : -1;
+    var one = new byte[1];
+    return read(one, 0, 1) < 0 ? -1 : one[0] & 0xff;
   }
 
   @Override
   public int read(byte[] into, int offset, int length) throws IOException {
-    if (length > 0 && !fill()) {
+    try {
+      return length == 0 ? 0 : readBody(into, offset, length);
+    } catch (IOException e) {
+      throw unlessInterrupted(e);
+    }
+  }
+
+  /** Closes the connection, unless the whole answer was read and it is back in the pool. */
+  @Override
+  public void close() {
+    closed = true;
+    Connection open = owned.getAndSet(null);
+    if (open != null) {
+      open.close();
+    }
+  }
+
+  private void connect() throws IOException {
+    Connection idle = node.takeIdle();
+    connection = idle != null ? idle : new Connection();
+    owned.set(connection);
+    if (closed) {
+      close();
+      throw new IOException("closed");
+    }
+    if (idle == null) {
+      connection.wire.silenceMillis = limits.open();
+      connection.open(node.uri, node.tls, limits.connect());
+    }
+  }
+
+  private Connection.Head send(byte[] start, Request request) throws IOException {
+    long before = connection.wire.written;
+    try {
+      upload(start, request.body());
+    } catch (IOException e) {
+      // A node that refuses a large body may answer before it has all of it.
+      connection.wire.silenceMillis = EARLY_ANSWER_MILLIS;
+      try {
+        Connection.Head early = connection.readHead();
+        return new Connection.Head(early.status(), false, early.headers());
+      } catch (IOException noAnswer) {
+        throw e;
+      }
+    } finally {
+      sent = connection.wire.written > before;
+    }
+    return connection.readHead();
+  }
+
+  private void upload(byte[] start, byte[] bytes) throws IOException {
+    long provenAt = Cluster.nowMillis() + PROGRESS_AFTER_MILLIS;
+    int first = Math.min(bytes.length, PIECE_BYTES);
+    connection.write(
+        ByteBuffer.allocate(start.length + first).put(start).put(bytes, 0, first).flip());
+    for (int at = first; at < bytes.length; at += PIECE_BYTES) {
+      connection.write(ByteBuffer.wrap(bytes, at, Math.min(bytes.length - at, PIECE_BYTES)));
+      if (Cluster.nowMillis() > provenAt) {
+        node.noteProgress();
+      }
+    }
+  }
+
+  private void beginBody() throws IOException {
+    Optional<String> length = status() == 204 ? Optional.of("0") : header("content-length");
+    if (header("transfer-encoding").orElse("").equalsIgnoreCase("chunked")) {
+      body = Body.FIRST_CHUNK;
+    } else if (length.isPresent()) {
+      body = Body.SIZED;
+      left = parseSize(length.get(), 10);
+      if (left == 0) {
+        finish();
+      }
+    } else {
+      body = Body.UNTIL_CLOSE;
+      left = Long.MAX_VALUE;
+    }
+  }
+
+  private int readBody(byte[] into, int offset, int length) throws IOException {
+    if (left == 0 && body != Body.DONE) {
+      beginChunk();
+    }
+    if (body == Body.DONE) {
       return -1;
     }
-    int count = Math.min(length, buffer.remaining());
-    buffer.get(into, offset, count);
+    int count = connection.read(into, offset, (int) Math.min(length, left));
+    if (count < 0) {
+      if (body != Body.UNTIL_CLOSE) {
+        throw Connection.endedEarly();
+      }
+      body = Body.DONE;
+      close();
+      return -1;
+    }
+    node.noteProgress();
+    left -= count;
+    if (left == 0 && body == Body.SIZED) {
+      finish();
+    }
     return count;
   }
 
-  /** Closes the connection, unless the whole answer has arrived and it is back in the pool. */
-  @Override
-  public void close() {
-    arrivals.add(new IOException("closed"));
-    if (!complete && response != null) {
-      response.cancel(true);
-      subscription.thenAccept(Flow.Subscription::cancel);
+  private void beginChunk() throws IOException {
+    if (body == Body.CHUNKED && !connection.readLine().isEmpty()) {
+      throw Connection.notHttp();
+    }
+    body = Body.CHUNKED;
+    left = parseSize(connection.readLine().split(";", 2)[0].strip(), 16);
+    if (left == 0) {
+      connection.readHeaders();
+      finish();
     }
   }
 
-  private boolean fill() throws IOException {
-    while (!buffer.hasRemaining()) {
-      if (buffers.hasNext()) {
-        buffer = buffers.next();
-      } else if (take() instanceof Piece piece) {
-        buffers = piece.buffers().iterator();
-        subscription.join().request(1);
-      } else {
-        arrivals.add(END); // for the next read
-        return false;
-      }
+  private void finish() {
+    body = Body.DONE;
+    if (!head.keepsAlive()) {
+      close();
+    } else if (owned.getAndSet(null) != null) {
+      node.keepIdle(connection);
     }
-    return true;
   }
 
-  private Object take() throws IOException {
-    Object arrival;
+  private static long parseSize(String text, int radix) throws IOException {
     try {
-      long left = silenceMillis;
-      do {
-        arrival = arrivals.poll(left, MILLISECONDS);
-        left = silenceMillis - (Cluster.nowMillis() - lastUploadMillis);
-      } while (arrival == null && left > 0);
-    } catch (InterruptedException e) {
+      long size = Long.parseLong(text, radix);
+      if (size >= 0) {
+        return size;
+      }
+    } catch (NumberFormatException ignored) {
+      // It is as malformed as a negative size.
+    }
+    throw Connection.notHttp();
+  }
+
+  private static IOException unlessInterrupted(IOException error) {
+    if (Thread.currentThread().isInterrupted()) {
       throw Cancellation.interrupted();
     }
-    if (arrival == null) {
-      throw new HttpTimeoutException("silent for " + silenceMillis + " ms");
-    }
-    if (arrival instanceof Throwable error) {
-      throw new IOException(
-          error instanceof ConnectException ? "cannot connect" : error.toString(), error);
-    }
-    return arrival;
-  }
-
-  /** Gives the body out once, even if a system property tells HttpClient to repeat a POST. */
-  private final class Sender implements HttpRequest.BodyPublisher {
-    private final byte[] body;
-
-    Sender(byte[] body) {
-      this.body = body;
-    }
-
-    @Override
-    public long contentLength() {
-      return body.length;
-    }
-
-    @Override
-    public void subscribe(Flow.Subscriber<? super ByteBuffer> subscriber) {
-      // HttpClient fails a request whose body is shorter than announced.
-      int length = maySend.getAndSet(false) ? body.length : 0;
-      if (length == 0) {
-        HttpRequest.BodyPublishers.ofByteArray(body, 0, 0).subscribe(subscriber);
-      } else if (length > WHOLE_BODY_BYTES_MAX) {
-        HttpRequest.BodyPublishers.ofInputStream(() -> new Upload(body)).subscribe(subscriber);
-      } else {
-        subscriber.onSubscribe(new WholeBody(body, subscriber, new AtomicBoolean()));
-      }
-    }
-  }
-
-  /** A large body, whose progress counts as a sign of life. */
-  private final class Upload extends ByteArrayInputStream {
-    Upload(byte[] body) {
-      super(body);
-    }
-
-    @Override
-    public int read(byte[] into, int offset, int length) {
-      lastUploadMillis = Cluster.nowMillis();
-      return super.read(into, offset, length);
-    }
-  }
-
-  /** Sends a body in one piece, where {@code ofByteArray} copies and writes 16 KiB at a time. */
-  private record WholeBody(
-      byte[] body, Flow.Subscriber<? super ByteBuffer> subscriber, AtomicBoolean done)
-      implements Flow.Subscription {
-    @Override
-    public void request(long count) {
-      if (!done.getAndSet(true)) {
-        subscriber.onNext(ByteBuffer.wrap(body));
-        subscriber.onComplete();
-      }
-    }
-
-    @Override
-    public void cancel() {
-      done.set(true);
-    }
-  }
-
-  private final class Receiver implements Flow.Subscriber<List<ByteBuffer>> {
-    @Override
-    public void onSubscribe(Flow.Subscription given) {
-      subscription.complete(given);
-      given.request(PIECES_AHEAD);
-    }
-
-    @Override
-    public void onNext(List<ByteBuffer> received) {
-      arrivals.add(new Piece(received));
-    }
-
-    @Override
-    public void onError(Throwable error) {
-      arrivals.add(error);
-    }
-
-    @Override
-    public void onComplete() {
-      complete = true;
-      arrivals.add(END);
-      if (response != null) {
-        // HttpClient would do this in the common pool, which on two cores starts a new thread.
-        response.complete(null);
-      }
-    }
+    return error;
   }
 }

@@ -10,8 +10,7 @@ import java.util.concurrent.atomic.AtomicReference;
  * Keeps a client in its own cluster, also if another cluster takes over one of its addresses.
  *
  * <p>A node names its cluster in each answer, and refuses a request that names another. Versions up
- * to 1.0.0 refuse the header itself. HttpClient does not tell when it opens a new connection, so
- * their status is compared before each request.
+ * to 1.0.0 refuse the header itself. So their status is compared before each request.
  *
  * <p>Each write also names the client's last id there, so that any node keeps their order.
  */
@@ -26,7 +25,7 @@ final class Identity {
 
   private final AtomicReference<String> uuid;
   private final AtomicReference<String> lastId = new AtomicReference<>();
-  private final Set<String> oldNodes = ConcurrentHashMap.newKeySet();
+  private final Set<Node> oldNodes = ConcurrentHashMap.newKeySet();
 
   Identity(String uuid) {
     this.uuid = new AtomicReference<>(uuid);
@@ -42,13 +41,13 @@ final class Identity {
     return lastId.get();
   }
 
-  boolean isOld(String node) {
+  boolean isOld(Node node) {
     return oldNodes.contains(node);
   }
 
   void noteHead(Exchange answer) throws WrongClusterException {
     int status = answer.status();
-    String found = answer.cluster().orElse(null);
+    String found = answer.header("weir-cluster").orElse(null);
     if (found == null) {
       if (status < 300 || status == 501) {
         oldNodes.add(answer.node);
@@ -59,14 +58,14 @@ final class Identity {
     // A refused token may mean a foreign node.
     if (!found.equals("none") && status != 401 && status != 403 && status != 421) {
       adopt(found);
-      answer.lastId().ifPresent(this::raiseLastId);
+      answer.header("weir-last-id").ifPresent(this::raiseLastId);
     }
   }
 
   void noteStatus(Exchange answer) throws IOException {
     noteHead(answer);
     byte[] body = answer.document();
-    if (answer.status() >= 500) {
+    if (answer.status() >= 500 || answer.status() == 429) {
       throw new IOException("cannot learn the node's cluster: status " + answer.status());
     }
     JsonNode status = answer.status() == 200 ? Json.parse(body) : Json.object();

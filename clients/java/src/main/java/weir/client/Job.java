@@ -51,9 +51,11 @@ public final class Job {
     settle("ack", Parameters.NONE);
   }
 
-  /** Fails the job. It comes again after the subscription's delay, or is parked with the reason. */
+  /** Fails the job. It comes again after the retry delay, or is parked with the reason. */
   public void nack(String reason) {
-    fail("nack", reason, Parameters.NONE);
+    leases
+        .retryDelay(attempt)
+        .ifPresentOrElse(delay -> nack(reason, delay), () -> fail("nack", reason, Parameters.NONE));
   }
 
   /** Fails the job, with a delay of its own. Zero means at once. */

@@ -59,8 +59,12 @@ final class Json {
   }
 
   static String encode(Object value) {
+    return encode(value, MAPPER);
+  }
+
+  static String encode(Object value, ObjectMapper mapper) {
     try {
-      return MAPPER.writeValueAsString(value);
+      return mapper.writeValueAsString(value);
     } catch (IOException e) {
       throw new IllegalArgumentException("cannot write the value as JSON: " + e.getMessage(), e);
     }

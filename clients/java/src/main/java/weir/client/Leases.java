@@ -4,7 +4,9 @@ import static java.lang.System.Logger.Level.WARNING;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.ConcurrentHashMap;
@@ -18,9 +20,10 @@ final class Leases implements AutoCloseable {
   private final Cluster cluster;
   private final Set<String> held = ConcurrentHashMap.newKeySet();
   private final ScheduledExecutorService timer =
-      Executors.newSingleThreadScheduledExecutor(Leases::newThread);
+      Executors.newSingleThreadScheduledExecutor(task -> Threads.daemon("weir-leases", task));
   private Future<?> extending;
   private long ackWaitMillis;
+  private volatile boolean hasRetryDelay;
 
   Leases(Cluster cluster, String subscription) {
     this.cluster = cluster;
@@ -34,7 +37,15 @@ final class Leases implements AutoCloseable {
   /** Takes the leases of an answer to {@code next}. */
   void hold(JsonNode answer) {
     answer.path("events").forEach(event -> held.add(event.path("lease").asText()));
+    hasRetryDelay = answer.has("retry_delay_ms");
     schedule(answer);
+  }
+
+  /** Returns the delay for a nack, which is empty if the subscription has its own. */
+  Optional<Duration> retryDelay(int attempt) {
+    return hasRetryDelay
+        ? Optional.empty()
+        : Optional.of(cluster.subscriptions.backoff(subscription).after(attempt));
   }
 
   boolean holds(String lease) {
@@ -44,7 +55,7 @@ final class Leases implements AutoCloseable {
   void settle(String verb, String lease, Parameters options) {
     Request request = request(verb, options.with("leases", List.of(lease)));
     try {
-      cluster.call(request);
+      cluster.attempts(cluster.timeoutMillis).forLease().call(request);
     } catch (CancellationException e) { // an interrupt must not make a finished job come again
       Thread.interrupted();
       try {
@@ -76,7 +87,10 @@ final class Leases implements AutoCloseable {
     long period = Math.max(1, millis / 4);
     extending =
         timer.scheduleWithFixedDelay(
-            () -> tell("extend", cluster.attempts(millis / 2)), period, period, MILLISECONDS);
+            () -> tell("extend", cluster.attempts(millis / 2).forLease()),
+            period,
+            period,
+            MILLISECONDS);
   }
 
   private void tell(String verb, Attempts attempts) {
@@ -94,11 +108,5 @@ final class Leases implements AutoCloseable {
       Cluster.LOG.log(
           WARNING, "could not " + verb + " the leases of " + subscription + ": " + e.getMessage());
     }
-  }
-
-  private static Thread newThread(Runnable task) {
-    var thread = new Thread(task, "weir-leases");
-    thread.setDaemon(true);
-    return thread;
   }
 }

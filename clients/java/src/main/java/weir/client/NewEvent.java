@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.io.SerializedString;
+import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -14,6 +15,7 @@ import java.util.Optional;
 
 /** An event to store. It is immutable: each {@code with} method returns a changed copy. */
 public final class NewEvent {
+  private static final int SMALL_LENGTH_MAX = 64 << 10;
   private static final SerializedString DATA = new SerializedString("data");
 
   private final Object data; // a String or a byte[]
@@ -38,7 +40,12 @@ public final class NewEvent {
 
   /** Returns an event with this value as JSON, written with Jackson's defaults. */
   public static NewEvent json(Object value) {
-    return text(Json.encode(value));
+    return json(value, Json.MAPPER);
+  }
+
+  /** Returns an event with this value as JSON, written by the application's mapper. */
+  public static NewEvent json(Object value, ObjectMapper mapper) {
+    return text(Json.encode(value, mapper));
   }
 
   /** Adds an attribute. A key may be repeated. */
@@ -64,6 +71,12 @@ public final class NewEvent {
   /** Sends the event to another namespace than the rest of its batch, which must be plain. */
   public NewEvent withNamespace(String namespace) {
     return new NewEvent(data, fields.with("namespace", namespace), attributes);
+  }
+
+  /** Returns whether the event has only attributes and a little data. */
+  boolean isSmallAndPlain() {
+    int length = data instanceof byte[] bytes ? bytes.length : ((String) data).length();
+    return fields == Parameters.NONE && length <= SMALL_LENGTH_MAX;
   }
 
   boolean hasAttribute(String key) {

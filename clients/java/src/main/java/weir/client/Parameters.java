@@ -30,6 +30,12 @@ record Parameters(Map<String, Object> values) {
     return new Parameters(copy);
   }
 
+  Parameters withAll(Parameters others) {
+    var copy = new LinkedHashMap<>(values);
+    copy.putAll(others.values);
+    return new Parameters(copy);
+  }
+
   /** Makes timers of the events. Both forms round up, so that no timer fires early. */
   Parameters withDelay(Duration delay) {
     return without("at").with("delay", delay.plusNanos(NANOS_BELOW_MILLI));
@@ -91,6 +97,13 @@ record Parameters(Map<String, Object> values) {
 
   long number(String name, long fallback) {
     return values.get(name) instanceof Number number ? number.longValue() : fallback;
+  }
+
+  /** Returns a parameter that was given as a Duration. */
+  long millis(String name, long fallback) {
+    return values.get(name) instanceof String text
+        ? Long.parseLong(text.replace("ms", ""))
+        : fallback;
   }
 
   String toQuery() {

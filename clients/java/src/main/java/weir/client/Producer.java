@@ -7,9 +7,12 @@ import com.fasterxml.jackson.databind.node.ObjectNode;
 import java.util.List;
 import java.util.Optional;
 import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Supplier;
 
 /** Stores batches and transactions. */
 final class Producer {
+  static final String ADVICE = "a key makes a retry safe";
   private static final long REPLICAS_MILLIS = 5000;
   private static final long UNREACHABLE_VERSION = (1L << 53) - 1;
 
@@ -20,17 +23,91 @@ final class Producer {
   }
 
   Produced produce(String namespace, List<NewEvent> events, ProduceOptions options) {
+    if (!mayShare(namespace, events, options)) {
+      return send(namespace, encode(namespace, events, options), options, attempts(options));
+    }
+    long deadline = deadline();
+    cluster.checkOpen();
+    cluster.tokens.get(new Cancellation());
+    Request request = encode(namespace, events, options);
+    Runnable lane = cluster.sharing.takeLane();
+    if (lane != null) {
+      return send(namespace, request, options, attempts(options).inLane(lane));
+    }
+    var waiter = new Sharing.Waiter(namespace, events.get(0), deadline);
+    cluster.sharing.join(waiter);
+    Produced shared = cluster.sharing.await(waiter);
+    return shared != null
+        ? shared
+        : send(namespace, request, options, attempts(options).until(deadline));
+  }
+
+  CompletableFuture<Produced> produceAsync(
+      String namespace, List<NewEvent> events, ProduceOptions options) {
+    long deadline = deadline();
+    Request request = encode(namespace, events, options);
+    Supplier<Produced> singly =
+        () -> send(namespace, request, options, attempts(options).until(deadline));
+    if (!mayShare(namespace, events, options)) {
+      return cluster.futures.run(cluster.futures.admit(request.body().length), singly);
+    }
+    var waiter = new Sharing.Waiter(namespace, events.get(0), deadline);
+    boolean hasToken = cluster.tokens.peek() != null;
+    CompletableFuture<Produced> future =
+        cluster.futures.admit(request.body().length + waiter.size());
+    if (!hasToken) { // the supplier may block
+      return cluster.futures.execute(
+          future,
+          () -> {
+            cluster.tokens.get(new Cancellation());
+            share(waiter, future, singly);
+          });
+    }
+    if (!future.isDone()) {
+      share(waiter, future, singly);
+    }
+    return future;
+  }
+
+  private void share(
+      Sharing.Waiter waiter, CompletableFuture<Produced> future, Supplier<Produced> singly) {
+    waiter.result.whenComplete(
+        (shared, error) -> {
+          if (error != null) {
+            future.completeExceptionally(error);
+          } else if (shared != null) {
+            future.complete(shared);
+          } else {
+            cluster.futures.run(future, singly);
+          }
+        });
+    cluster.sharing.join(waiter);
+    Futures.onCancel(future, () -> cluster.sharing.leave(waiter));
+  }
+
+  private static boolean mayShare(String namespace, List<NewEvent> events, ProduceOptions options) {
+    return events.size() == 1
+        && events.get(0).isSmallAndPlain()
+        && namespace.startsWith("/")
+        && options.key == null
+        && options.query.values().isEmpty();
+  }
+
+  private static Request encode(String namespace, List<NewEvent> events, ProduceOptions options) {
     if (events.isEmpty()) {
       throw new IllegalArgumentException("a batch needs at least one event");
     }
     // Without a key, a retry would conflict with its own events, or set a second timer.
     boolean needsKey = options.query.hasAny("expect", "delay", "at");
-    String key = needsKey ? orRandom(options.key) : options.key;
+    return request(
+        namespace, events, options.query, needsKey ? orRandom(options.key) : options.key);
+  }
+
+  private Produced send(
+      String namespace, Request request, ProduceOptions options, Attempts attempts) {
+    ObjectNode answer = attempts.write(request, ADVICE);
+    logRemark(cluster, namespace, answer);
     long replicas = options.query.number("replicas", 0);
-    ObjectNode answer =
-        attempts(replicas > 0 ? REPLICAS_MILLIS : 0)
-            .write(request(namespace, events, options.query, key), "a key makes a retry safe");
-    logRemark(namespace, answer);
     if (answer.path("nodes").asLong(replicas) < replicas) {
       throw new NotReplicatedException(answer);
     }
@@ -49,18 +126,37 @@ final class Producer {
   }
 
   Committed transact(List<Part> parts, String key) {
-    // Trims alone cannot have a key, so they are sent once. Checks and cancels can be repeated.
+    return commit(encode(parts, key), writes(parts), cluster.attempts(cluster.timeoutMillis));
+  }
+
+  CompletableFuture<Committed> transactAsync(List<Part> parts, String key) {
+    long deadline = deadline();
+    Request request = encode(parts, key);
+    boolean writes = writes(parts);
+    return cluster.futures.run(
+        cluster.futures.admit(request.body().length),
+        () -> commit(request, writes, cluster.attempts(cluster.timeoutMillis).until(deadline)));
+  }
+
+  /** Trims alone cannot have a key, so they are sent once. */
+  private static Request encode(List<Part> parts, String key) {
     boolean hasEvents = parts.stream().anyMatch(Part::hasEvents);
-    boolean writes = hasEvents || parts.stream().anyMatch(Part::isTrim);
-    Request request =
-        Request.postLines(
-            "/transactions", Json.lines(parts, Part::write), hasEvents ? orRandom(key) : key);
+    return Request.postLines(
+        "/transactions", Json.lines(parts, Part::write), hasEvents ? orRandom(key) : key);
+  }
+
+  /** Checks and cancels can be repeated. */
+  private static boolean writes(List<Part> parts) {
+    return parts.stream().anyMatch(part -> part.hasEvents() || part.isTrim());
+  }
+
+  private Committed commit(Request request, boolean writes, Attempts attempts) {
     try {
       ObjectNode answer =
           writes
-              ? attempts(0).write(request, "the trim may still have its effect")
-              : cluster.call(request);
-      logRemark("a transaction", answer);
+              ? attempts.write(request, "the trim may still have its effect")
+              : attempts.call(request);
+      logRemark(cluster, "a transaction", answer);
       return Committed.of(answer);
     } catch (NotFoundException e) {
       throw new WeirException(
@@ -78,11 +174,16 @@ final class Producer {
     return key != null ? key : UUID.randomUUID().toString();
   }
 
-  private Attempts attempts(long waitMillis) {
+  private long deadline() {
+    return Cluster.nowMillis() + cluster.timeoutMillis;
+  }
+
+  private Attempts attempts(ProduceOptions options) {
+    long waitMillis = options.query.number("replicas", 0) > 0 ? REPLICAS_MILLIS : 0;
     return new Attempts(cluster, cluster.timeoutMillis, waitMillis, new Cancellation());
   }
 
-  private void logRemark(String subject, JsonNode answer) {
+  static void logRemark(Cluster cluster, String subject, JsonNode answer) {
     if (answer.path("mixed").asBoolean()) {
       cluster.warnOnce(
           subject + ": update skips plain events in a numbered namespace; use Expect.ANY");

@@ -2,13 +2,9 @@ package weir.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import java.net.URI;
-import java.net.http.HttpRequest;
-
 /** An HTTP request for any node. {@code key} is its idempotency key, or null. */
 record Request(String method, String target, String contentType, byte[] body, String key) {
   Request {
-    // HttpClient would send other characters as '?', which would make different keys equal.
     if (key != null && !fitsHeader(key)) {
       throw new IllegalArgumentException("a key must be printable ASCII: encode or hash it");
     }
@@ -35,24 +31,31 @@ record Request(String method, String target, String contentType, byte[] body, St
     return text.chars().allMatch(c -> c >= ' ' && c <= '~');
   }
 
-  /** Returns the URI and the headers. The token, the cluster and the last id may be null. */
-  HttpRequest.Builder head(String node, String token, String cluster, String lastId) {
-    var head = HttpRequest.newBuilder(URI.create(node + target));
-    if (contentType != null) {
-      head.header("Content-Type", contentType);
-    }
+  /** Returns whether the node holds the answer back until it has certain events. */
+  boolean waitsForCursor() {
+    return target.contains("wait-for=");
+  }
+
+  /** Returns the bytes before the body. The token, the cluster and the last id may be null. */
+  byte[] head(String prefix, String host, String token, String cluster, String lastId) {
+    var head = new StringBuilder(method + " " + prefix + target + " HTTP/1.1\r\n");
+    addHeader(head, "Host", host);
+    addHeader(head, "User-Agent", "weir-java");
+    addHeader(head, "Content-Length", method.equals("GET") ? null : body.length);
+    addHeader(head, "Content-Type", contentType);
     if (key != null) {
-      head.header("Idempotency-Key", '"' + key.replace("\\", "\\\\").replace("\"", "\\\"") + '"');
+      addHeader(
+          head, "Idempotency-Key", '"' + key.replace("\\", "\\\\").replace("\"", "\\\"") + '"');
     }
-    if (token != null) {
-      head.header("Authorization", "Bearer " + token);
+    addHeader(head, "Authorization", token == null ? null : "Bearer " + token);
+    addHeader(head, "If-Weir-Cluster", cluster);
+    addHeader(head, "Weir-Last-Id", method.equals("POST") ? lastId : null);
+    return head.append("\r\n").toString().getBytes(UTF_8);
+  }
+
+  private static void addHeader(StringBuilder head, String name, Object value) {
+    if (value != null) {
+      head.append(name).append(": ").append(value).append("\r\n");
     }
-    if (cluster != null) {
-      head.header("If-Weir-Cluster", cluster);
-    }
-    if (lastId != null && method.equals("POST")) {
-      head.header("Weir-Last-Id", lastId);
-    }
-    return head;
   }
 }

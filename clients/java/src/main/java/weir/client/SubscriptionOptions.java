@@ -1,14 +1,15 @@
 package weir.client;
 
-import java.util.LinkedHashMap;
 import java.util.List;
 
 /** The events of a durable subscription. It is immutable: each method returns a changed copy. */
 public final class SubscriptionOptions {
   final Parameters body;
+  final boolean update;
 
-  private SubscriptionOptions(Parameters body) {
+  private SubscriptionOptions(Parameters body, boolean update) {
     this.body = body;
+    this.update = update;
   }
 
   /** Selects the namespaces that match a pattern, or all namespaces if there is no pattern. */
@@ -16,22 +17,23 @@ public final class SubscriptionOptions {
     return new SubscriptionOptions(
         patterns.length == 0
             ? Parameters.NONE
-            : Parameters.NONE.with("namespace", List.of(patterns)));
+            : Parameters.NONE.with("namespace", List.of(patterns)),
+        false);
   }
 
   /** Starts at a cursor, an event's id, {@code "beginning"} or {@code "end"}. */
   public SubscriptionOptions from(String start) {
-    return new SubscriptionOptions(body.with("from", start));
+    return with(body.with("from", start));
   }
 
   /** Selects the events with this attribute. */
   public SubscriptionOptions attribute(String key, String value) {
-    return new SubscriptionOptions(body.withAttribute(key, value));
+    return with(body.withAttribute(key, value));
   }
 
   /** Selects the events whose attribute has one of these values. */
   public SubscriptionOptions anyAttribute(String key, String... values) {
-    return new SubscriptionOptions(body.withAnyAttribute(key, values));
+    return with(body.withAnyAttribute(key, values));
   }
 
   /**
@@ -39,13 +41,20 @@ public final class SubscriptionOptions {
    * namespace}, a number of its components, or {@code attribute:NAME}.
    */
   public SubscriptionOptions groupKey(String key) {
-    return new SubscriptionOptions(body.with("group_key", key));
+    return with(body.with("group_key", key));
   }
 
   /** Sets the options that can also be changed later. */
   public SubscriptionOptions delivery(DeliveryOptions delivery) {
-    var all = new LinkedHashMap<>(body.values());
-    all.putAll(delivery.body.values());
-    return new SubscriptionOptions(new Parameters(all));
+    return with(body.withAll(delivery.body));
+  }
+
+  /** Gives an existing subscription the {@link #delivery} options, instead of a conflict. */
+  public SubscriptionOptions update(boolean update) {
+    return new SubscriptionOptions(body, update);
+  }
+
+  private SubscriptionOptions with(Parameters changed) {
+    return new SubscriptionOptions(changed, update);
   }
 }

@@ -1,12 +1,17 @@
 package weir.client;
 
+import static java.lang.System.Logger.Level.WARNING;
+
 import java.util.Objects;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
-import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.Supplier;
 
-/** Keeps the token of a supplier until a node refuses it. */
+/** Keeps the token of a supplier until a node refuses it. Calls of the supplier never overlap. */
 final class Tokens {
+  private static final int FAILURES_PER_WARNING = 10;
+  private static final int TIMEOUTS_MAX = 16;
+
   /** One result of the supplier. It is compared by identity, and does not print its secret. */
   static final class Token {
     final String secret;
@@ -16,25 +21,71 @@ final class Tokens {
     }
   }
 
-  private final Supplier<String> supplier;
-  private final AtomicReference<Token> current = new AtomicReference<>();
-  private final ReentrantLock lock = new ReentrantLock(); // held while the supplier runs
-
-  Tokens(Supplier<String> supplier) {
-    this.supplier = supplier;
+  /** A call of the supplier. */
+  private static final class Run {
+    final CompletableFuture<Void> ended = new CompletableFuture<>();
+    Thread helper; // null if it runs in a caller's thread, which must not be interrupted
+    long overdueAtMillis;
+    boolean overdue;
   }
 
-  Token get() {
-    try {
-      lock.lockInterruptibly();
-    } catch (InterruptedException e) {
-      throw Cancellation.interrupted();
+  private final Supplier<String> supplier;
+  private final boolean isConstant;
+  private final long timeoutMillis;
+  private final AtomicReference<Token> current = new AtomicReference<>();
+  private Run running;
+  private long limitMillis;
+
+  Tokens(Supplier<String> supplier, boolean isConstant, long timeoutMillis) {
+    this.supplier = supplier;
+    this.isConstant = isConstant;
+    this.timeoutMillis = timeoutMillis;
+    limitMillis = timeoutMillis;
+  }
+
+  /** Returns the token, or null if the supplier must be asked. */
+  Token peek() {
+    return current.get() == null && isConstant ? renew() : current.get();
+  }
+
+  /** Asks the supplier in this thread if necessary, and throws its exception. */
+  Token get(Cancellation cancellation) {
+    long began = Cluster.nowMillis();
+    Token token;
+    while ((token = peek()) == null) {
+      var own = new Run();
+      Run run = begin(own);
+      if (run == own) {
+        return perform(own);
+      }
+      long deadline = began + (run.helper == null ? Attempts.FOREVER : timeoutMillis);
+      if (!await(run, deadline, cancellation)) {
+        throw new UnavailableException("the token function has timed out", null);
+      }
     }
-    try {
-      return Objects.requireNonNullElseGet(current.get(), this::renew);
-    } finally {
-      lock.unlock();
+    return token;
+  }
+
+  /** Asks the supplier in a helper thread, until it succeeds or the deadline has passed. */
+  Token insist(long deadline, Cancellation cancellation) {
+    Token token = peek();
+    for (long failures = 0; token == null; failures++) {
+      if (failures > 0) {
+        cancellation.sleep(
+            Math.min(Attempts.pauseMillis(failures), deadline - Cluster.nowMillis()));
+      }
+      var own = new Run();
+      own.helper = Threads.daemon("weir-token", () -> performQuietly(own));
+      await(begin(own), deadline, cancellation);
+      token = peek();
+      if (token == null && Cluster.nowMillis() >= deadline) {
+        throw new UnavailableException("the token function has failed or timed out", null);
+      }
+      if (token == null && failures % FAILURES_PER_WARNING == 0) {
+        Cluster.LOG.log(WARNING, "the token function has failed, and is called again");
+      }
     }
+    return token;
   }
 
   /** Concurrent requests that were refused with the same token cause only one renewal. */
@@ -42,9 +93,73 @@ final class Tokens {
     current.compareAndSet(refused, null);
   }
 
+  synchronized void close() {
+    if (running != null && running.helper != null) {
+      running.helper.interrupt();
+    }
+  }
+
+  /** Returns the run in progress, which is the given run if there was none. */
+  private synchronized Run begin(Run run) {
+    if (running == null) {
+      run.overdueAtMillis = Cluster.nowMillis() + limitMillis;
+      if (run.helper != null) {
+        run.helper.start();
+      }
+      running = run;
+    }
+    return running;
+  }
+
+  private Token perform(Run run) {
+    try {
+      return Objects.requireNonNullElseGet(current.get(), this::renew);
+    } finally {
+      synchronized (this) {
+        running = null;
+      }
+      run.ended.complete(null);
+    }
+  }
+
+  private void performQuietly(Run run) {
+    try {
+      perform(run);
+    } catch (Exception ignored) {
+      // The waiters log the failure, without its message, which may contain a secret.
+    }
+  }
+
+  /** Returns whether the run has ended before the deadline. */
+  private boolean await(Run run, long deadline, Cancellation cancellation) {
+    while (true) {
+      long until = Math.min(deadline, interruptIfOverdue(run));
+      if (cancellation.await(run.ended, until - Cluster.nowMillis())) {
+        return true;
+      }
+      if (Cluster.nowMillis() >= deadline) {
+        return false;
+      }
+    }
+  }
+
+  /** Returns the time of the next check. */
+  private synchronized long interruptIfOverdue(Run run) {
+    if (run == running && Cluster.nowMillis() >= run.overdueAtMillis) {
+      Cluster.LOG.log(WARNING, "the token function has not returned in time");
+      if (run.helper != null && !run.overdue) { // it may just be slow, so the next run gets longer
+        limitMillis = limitMillis / TIMEOUTS_MAX < timeoutMillis ? 2 * limitMillis : limitMillis;
+        run.helper.interrupt();
+      }
+      run.overdue = true;
+      run.overdueAtMillis = Cluster.nowMillis() + timeoutMillis;
+    }
+    return run.overdueAtMillis;
+  }
+
   private Token renew() {
     String secret = Objects.requireNonNullElse(supplier.get(), "").strip();
-    if (!Request.fitsHeader(secret)) { // the error of HttpClient would quote the token
+    if (!Request.fitsHeader(secret)) {
       throw new IllegalArgumentException("a token must be printable ASCII");
     }
     var token = new Token(secret.isEmpty() ? null : secret);

@@ -6,6 +6,7 @@ import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
 import java.util.function.Function;
 import java.util.stream.Stream;
 
@@ -15,10 +16,13 @@ import java.util.stream.Stream;
  * <p>Calls block, and try the nodes in turn until the timeout. An interrupt ends a call with a
  * {@link CancellationException}, or with an {@link UnknownOutcomeException} if a write was sent.
  * The thread stays interrupted.
+ *
+ * <p>The methods that end in {@code Async} return a future at once. Writes that overlap have no
+ * order. Callbacks run in the client's threads, and must not block. A cancelled write may still be
+ * stored. While 64 MiB of writes are unfinished, further futures fail with an {@link
+ * UnavailableException}.
  */
 public final class WeirClient implements AutoCloseable {
-  private static final Duration RETRY_DELAY = Duration.ofSeconds(1);
-
   private final Cluster cluster;
   private final Producer producer;
   private final Timers timers;
@@ -66,6 +70,28 @@ public final class WeirClient implements AutoCloseable {
     return producer.produce(namespace, events, options);
   }
 
+  /** Like {@link #produce(String, NewEvent...)}, with a future. */
+  public CompletableFuture<Produced> produceAsync(String namespace, NewEvent... events) {
+    return produceAsync(namespace, ProduceOptions.defaults(), events);
+  }
+
+  /** Like {@link #produce(String, List)}, with a future. */
+  public CompletableFuture<Produced> produceAsync(String namespace, List<NewEvent> events) {
+    return produceAsync(namespace, ProduceOptions.defaults(), events);
+  }
+
+  /** Like {@link #produce(String, ProduceOptions, NewEvent...)}, with a future. */
+  public CompletableFuture<Produced> produceAsync(
+      String namespace, ProduceOptions options, NewEvent... events) {
+    return produceAsync(namespace, options, List.of(events));
+  }
+
+  /** Like {@link #produce(String, ProduceOptions, List)}, with a future. */
+  public CompletableFuture<Produced> produceAsync(
+      String namespace, ProduceOptions options, List<NewEvent> events) {
+    return producer.produceAsync(namespace, events, options);
+  }
+
   /** Calls {@link #update(String, UpdateOptions, Function)} with the default options. */
   public Optional<Produced> update(String namespace, Function<List<Event>, List<NewEvent>> decide) {
     return update(namespace, UpdateOptions.defaults(), decide);
@@ -91,6 +117,16 @@ public final class WeirClient implements AutoCloseable {
   /** Stores a transaction once for this key, which counts in the namespace of its first event. */
   public Committed transact(String key, List<Part> parts) {
     return producer.transact(parts, requireNonNull(key));
+  }
+
+  /** Like {@link #transact(List)}, with a future. */
+  public CompletableFuture<Committed> transactAsync(List<Part> parts) {
+    return producer.transactAsync(parts, null);
+  }
+
+  /** Like {@link #transact(String, List)}, with a future. */
+  public CompletableFuture<Committed> transactAsync(String key, List<Part> parts) {
+    return producer.transactAsync(parts, requireNonNull(key));
   }
 
   /** Returns a lazy stream of the waiting timers whose namespace matches, by due time. */
@@ -133,69 +169,50 @@ public final class WeirClient implements AutoCloseable {
   }
 
   /**
-   * Creates a durable subscription, unless it exists. Its retry delay is one second by default.
-   * While a node runs weir 1.0.0, it must be zero.
+   * Creates a durable subscription, unless it exists. If it has no retry delay, this client's
+   * workers use the delay in the options, or one second. weir 1.0.0 accepts only zero.
    *
-   * @throws ConflictException if it exists with other options
+   * @throws ConflictException if it exists with other options; see {@link
+   *     SubscriptionOptions#update}
    */
   public void subscribe(String name, SubscriptionOptions options) {
-    Parameters body = options.body;
-    body.findContradiction().ifPresent(cluster::warnOnce);
-    if (!body.hasAny("retry_delay")) {
-      body = body.with("retry_delay", RETRY_DELAY);
-    } else if (body.values().get("retry_delay").equals("0ms")) {
-      body = body.without("retry_delay", "retry_delay_max"); // older nodes refuse these names
-    }
-    try {
-      cluster.call(Request.toSubscription("PUT", name, "", body));
-    } catch (WeirException e) {
-      boolean isUnknown = e.problem.path("parameter").asText().startsWith("retry-delay");
-      boolean mayBeDelay = body.hasAny("retry_delay") && !body.hasAny("attr-any");
-      if (mayBeDelay && (isUnknown || e.type().equals("needs_upgrade"))) {
-        throw e.withRemedy("upgrade weir on all nodes, or set retryDelay(Duration.ZERO)");
-      }
-      throw e;
+    options.body.findContradiction().ifPresent(cluster::warnOnce);
+    if (options.update) {
+      cluster.subscriptions.createOrUpdate(name, options.body);
+    } else {
+      cluster.subscriptions.create(name, options.body);
     }
   }
 
   /** Changes the given options of a subscription. Its position, leases and attempts stay. */
   public void changeSubscription(String name, DeliveryOptions changes) {
-    patchSubscription(name, changes.body);
+    cluster.subscriptions.change(name, changes.body);
   }
 
   /** Stops the deliveries of a subscription. Its workers stay connected, and finish their jobs. */
   public void pauseSubscription(String name) {
-    patchSubscription(name, Parameters.NONE.with("paused", "true"));
+    cluster.subscriptions.change(name, Parameters.NONE.with("paused", "true"));
   }
 
   /** Ends a pause. */
   public void resumeSubscription(String name) {
-    patchSubscription(name, Parameters.NONE.with("paused", "false"));
+    cluster.subscriptions.change(name, Parameters.NONE.with("paused", "false"));
   }
 
   /** Delivers at most so many jobs in each period, to all workers together and evenly spaced. */
   public void limitRate(String name, int jobs, Duration period) {
-    patchSubscription(name, Parameters.NONE.with("rate", jobs + "/" + period.toMillis() + "ms"));
+    cluster.subscriptions.change(
+        name, Parameters.NONE.with("rate", jobs + "/" + period.toMillis() + "ms"));
   }
 
   /** Removes the limit that {@link #limitRate} has set. */
   public void removeRateLimit(String name) {
-    patchSubscription(name, Parameters.NONE.with("rate", "none"));
+    cluster.subscriptions.change(name, Parameters.NONE.with("rate", "none"));
   }
 
   /** Returns the state of a durable subscription, or throws {@link NotFoundException}. */
   public SubscriptionState subscription(String name) {
-    return new SubscriptionState(
-        cluster.call(Request.get("/subscriptions/" + Parameters.escape(name))));
-  }
-
-  private void patchSubscription(String name, Parameters changes) {
-    try {
-      cluster.call(Request.toSubscription("PATCH", name, "", changes));
-    } catch (WeirException e) {
-      boolean isOld = e.status() == 405 || e.status() == 501;
-      throw isOld ? e.withRemedy("to change a subscription, upgrade weir on all nodes") : e;
-    }
+    return new SubscriptionState(cluster.subscriptions.show(name));
   }
 
   /** Returns a builder for workers of this subscription. */
@@ -203,7 +220,10 @@ public final class WeirClient implements AutoCloseable {
     return new Worker.Builder(cluster, subscription);
   }
 
-  /** Closes the workers, which finish their current jobs, and the readers. Later calls fail. */
+  /**
+   * Closes the workers, which finish their current jobs, and the readers. Waits for unfinished
+   * futures, and then ends the client's threads and connections. Later calls fail.
+   */
   @Override
   public void close() {
     cluster.close();

@@ -6,7 +6,6 @@ import java.io.IOException;
 import java.io.InputStream;
 import java.net.URI;
 import java.net.URISyntaxException;
-import java.net.http.HttpClient;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
@@ -22,11 +21,11 @@ import javax.net.ssl.TrustManagerFactory;
 
 /** The settings of a {@link WeirClient}. */
 public final class WeirClientBuilder {
-  private static final long CONNECT_MILLIS_MAX = 5000;
-
   private final List<String> nodes;
   private Supplier<String> token = () -> null;
   private long timeoutMillis = 30_000;
+  private boolean isTokenConstant = true;
+  private int maxConnections = 32;
   private SSLContext tls;
   private String cluster;
 
@@ -39,15 +38,20 @@ public final class WeirClientBuilder {
 
   /** Sends this token. Null means no token. */
   public WeirClientBuilder token(String secret) {
-    return token(() -> secret);
+    token = () -> secret;
+    isTokenConstant = true;
+    return this;
   }
 
   /**
    * Gets the token from the supplier at first use, and again when a node refuses it. An exception
-   * of the supplier ends the call that needed the token.
+   * of the supplier ends the call that needed the token. Tails and workers instead ask again, in a
+   * thread of their own, which they interrupt after the timeout. Calls of the supplier never
+   * overlap.
    */
   public WeirClientBuilder token(Supplier<String> supplier) {
     token = requireNonNull(supplier);
+    isTokenConstant = false;
     return this;
   }
 
@@ -57,6 +61,18 @@ public final class WeirClientBuilder {
       throw new IllegalArgumentException("the timeout must be at least a millisecond");
     }
     timeoutMillis = Math.min(timeout.toMillis(), Attempts.FOREVER);
+    return this;
+  }
+
+  /**
+   * Sets the most requests at a node at once; other calls wait. The default is 32. Tails, workers,
+   * and requests that wait for replicas or a cursor do not count.
+   */
+  public WeirClientBuilder maxConnections(int count) {
+    if (count < 1) {
+      throw new IllegalArgumentException("maxConnections must be at least 1");
+    }
+    maxConnections = count;
     return this;
   }
 
@@ -95,17 +111,10 @@ public final class WeirClientBuilder {
 
   /** Returns the client, without contacting a node. */
   public WeirClient build() {
-    // Answers are only put into a queue, so a pool of threads would add nothing but delay.
-    var http =
-        HttpClient.newBuilder()
-            .executor(Runnable::run)
-            .version(HttpClient.Version.HTTP_1_1)
-            .connectTimeout(Duration.ofMillis(Math.min(CONNECT_MILLIS_MAX, timeoutMillis / 2 + 1)));
-    if (tls != null) {
-      http.sslContext(tls);
-    }
+    List<Node> all = nodes.stream().map(url -> new Node(url, tls, maxConnections)).toList();
+    var tokens = new Tokens(token, isTokenConstant, timeoutMillis);
     return new WeirClient(
-        new Cluster(http.build(), nodes, new Tokens(token), new Identity(cluster), timeoutMillis));
+        new Cluster(all, tokens, new Identity(cluster), timeoutMillis, maxConnections));
   }
 
   private static String checkUrl(String url) {

@@ -62,11 +62,11 @@ class EncodingTest {
   @Test
   void lateRefusalDoesNotDiscardTheNewToken() {
     var calls = new AtomicInteger();
-    var tokens = new Tokens(() -> "t" + calls.incrementAndGet());
-    var first = tokens.get();
+    var tokens = new Tokens(() -> "t" + calls.incrementAndGet(), false, 30_000);
+    var first = tokens.get(new Cancellation());
     for (int caller = 0; caller < 2; caller++) {
       tokens.discard(first);
-      assertEquals("t2", tokens.get().secret);
+      assertEquals("t2", tokens.get(new Cancellation()).secret);
     }
   }
 }

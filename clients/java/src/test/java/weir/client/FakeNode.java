@@ -8,6 +8,7 @@ import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.net.InetAddress;
+import java.net.InetSocketAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
 
@@ -38,7 +39,12 @@ final class FakeNode implements AutoCloseable {
       }
     }
 
-    private Call write(String bytes) throws IOException {
+    /** Waits for another request on this connection. */
+    Call expectNext(String... parts) throws IOException {
+      return readRequest(socket, parts);
+    }
+
+    Call write(String bytes) throws IOException {
       socket.getOutputStream().write(bytes.getBytes(UTF_8));
       return this;
     }
@@ -48,13 +54,20 @@ final class FakeNode implements AutoCloseable {
     listener.setSoTimeout(WAIT_MILLIS);
   }
 
+  InetSocketAddress address() {
+    return (InetSocketAddress) listener.getLocalSocketAddress();
+  }
+
   WeirClientBuilder client() {
     return WeirClient.builder("http://127.0.0.1:" + listener.getLocalPort());
   }
 
   /** Waits for the next request, which must contain all these texts. */
   Call expect(String... parts) throws IOException {
-    Socket socket = listener.accept();
+    return readRequest(listener.accept(), parts);
+  }
+
+  private static Call readRequest(Socket socket, String... parts) throws IOException {
     socket.setSoTimeout(WAIT_MILLIS);
     var in = new BufferedReader(new InputStreamReader(socket.getInputStream(), UTF_8));
     var text = new StringBuilder();

@@ -5,10 +5,17 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.ObjectMapper;
+import com.fasterxml.jackson.databind.module.SimpleModule;
+import com.fasterxml.jackson.databind.node.ObjectNode;
+import com.fasterxml.jackson.databind.ser.std.ToStringSerializer;
 import java.io.IOException;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CancellationException;
@@ -26,7 +33,8 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(120)
 class WeirClientTest {
   private static final String JOBS =
-      "{'ack_wait_ms':900000,'events':[{'id':'1','lease':'L1'},{'id':'2','lease':'L2'}]}";
+      "{'ack_wait_ms':900000,'retry_delay_ms':1,'events':"
+          + "[{'id':'1','lease':'L1'},{'id':'2','lease':'L2'}]}";
   private static final String DENIED = "{'type':'urn:weir:denied','detail':'no'}";
 
   private final ExecutorService threads = Executors.newCachedThreadPool();
@@ -217,19 +225,61 @@ class WeirClientTest {
           issued.acquireUninterruptibly();
           return "t";
         };
-    var tokens = new Tokens(slow);
-    threads.submit(tokens::get);
+    var tokens = new Tokens(slow, false, 30_000);
+    threads.submit(() -> tokens.get(new Cancellation()));
     asked.await();
     Callable<?> interrupted =
         () -> {
           Thread.currentThread().interrupt();
-          return tokens.get();
+          return tokens.get(new Cancellation());
         };
     try {
       failure(CancellationException.class, interrupted).get();
     } finally {
       issued.release();
     }
+  }
+
+  @Test
+  void workerStopsWhileItsTokenFunctionIgnoresInterrupts() throws Exception {
+    var interrupted = new CountDownLatch(1);
+    var issued = new Semaphore(0);
+    var calls = new AtomicInteger();
+    Supplier<String> stuck =
+        () -> {
+          calls.incrementAndGet();
+          assertThrows(InterruptedException.class, issued::acquire);
+          interrupted.countDown();
+          issued.acquireUninterruptibly();
+          return "late";
+        };
+    try (var waiting = node.client().token(stuck).timeout(Duration.ofSeconds(1)).build()) {
+      Worker worker = waiting.worker("s").build(Job::ack);
+      var running = threads.submit(worker);
+      interrupted.await();
+      worker.stop();
+      running.get();
+      threads.submit(waiting.worker("s").build(Job::ack));
+      issued.release();
+      node.expect("Bearer late");
+      assertEquals(1, calls.get());
+      node.close();
+    }
+  }
+
+  @Test
+  void applicationsMapperWritesAndReadsEvents() throws Exception {
+    record Order(String item) {}
+    var mapper =
+        new ObjectMapper()
+            .disable(DeserializationFeature.FAIL_ON_UNKNOWN_PROPERTIES)
+            .registerModule(
+                new SimpleModule().addSerializer(Instant.class, ToStringSerializer.instance));
+    NewEvent written = NewEvent.json(Map.of("item", "eggs", "at", Instant.EPOCH), mapper);
+    ObjectNode fields = Json.parse(Json.lines(List.of(written), NewEvent::write));
+    var event = new Event(Line.of(fields.put("id", "1")));
+    assertTrue(event.text().contains("1970-01-01T00:00:00Z"));
+    assertEquals(new Order("eggs"), event.json(Order.class, mapper));
   }
 
   @Test
@@ -243,7 +293,9 @@ class WeirClientTest {
   @Test
   void oldClusterNamesARemedyThatWorks() throws Exception {
     var all = SubscriptionOptions.matching();
-    var error = failure(WeirException.class, Executors.callable(() -> client.subscribe("s", all)));
+    var delayed = all.delivery(DeliveryOptions.empty().retryDelay(Duration.ofSeconds(1)));
+    var error =
+        failure(WeirException.class, Executors.callable(() -> client.subscribe("s", delayed)));
     node.expect("retry_delay").answer(501, "{'type':'urn:weir:needs_upgrade'}");
     assertTrue(error.get().getMessage().contains("retryDelay(Duration.ZERO)"));
 

@@ -1,0 +1,128 @@
+package weir.client;
+
+import com.fasterxml.jackson.databind.JsonNode;
+import java.time.Duration;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** Creates and changes durable subscriptions, and remembers the retry delays that were given. */
+final class Subscriptions {
+  private static final List<String> COUNTS = List.of("attempts", "concurrency");
+  private static final List<String> DURATIONS =
+      List.of("ack_wait", "retry_delay", "retry_delay_max");
+
+  /** A subscription may be deleted between the requests of an update. */
+  private static final int UPDATE_TRIES = 5;
+
+  private final Cluster cluster;
+  private final Map<String, Backoff> backoffs = new ConcurrentHashMap<>();
+
+  Subscriptions(Cluster cluster) {
+    this.cluster = cluster;
+  }
+
+  void create(String name, Parameters options) {
+    try {
+      put(name, options);
+    } catch (ConflictException e) {
+      String remedy =
+          "; to change attempts, ack wait, concurrency or retry delays, pass update(true)";
+      throw e.type().equals("exists")
+          ? new ConflictException(e.problem.put("detail", e.getMessage() + remedy))
+          : e;
+    }
+    remember(name, options);
+  }
+
+  /** A PUT compares neither what a PATCH has set, nor the delays if one side has none. */
+  void createOrUpdate(String name, Parameters options) {
+    for (int tries = 1; ; tries++) {
+      try {
+        Parameters changes = changes(options, settings(putDespiteSettings(name, options)));
+        if (!changes.values().isEmpty()) {
+          change(name, changes);
+        }
+        remember(name, options);
+        return;
+      } catch (NotFoundException e) {
+        if (tries == UPDATE_TRIES) {
+          throw e;
+        }
+      }
+    }
+  }
+
+  void change(String name, Parameters changes) {
+    try {
+      cluster.call(Request.toSubscription("PATCH", name, "", changes));
+    } catch (WeirException e) {
+      boolean isOld = e.status() == 405 || e.status() == 501;
+      throw isOld ? e.withRemedy("to change a subscription, upgrade weir on all nodes") : e;
+    }
+    remember(name, changes);
+  }
+
+  JsonNode show(String name) {
+    return cluster.call(Request.get("/subscriptions/" + Parameters.escape(name)));
+  }
+
+  Backoff backoff(String name) {
+    return backoffs.getOrDefault(name, Backoff.DEFAULT);
+  }
+
+  private void remember(String name, Parameters options) {
+    if (options.hasAny("retry_delay", "retry_delay_max")) {
+      backoffs.merge(name, Backoff.DEFAULT.with(options), (old, ignored) -> old.with(options));
+    }
+  }
+
+  private JsonNode put(String name, Parameters options) {
+    boolean hasDelay = options.millis("retry_delay", 0) != 0; // older nodes refuse these names
+    Parameters body = hasDelay ? options : options.without("retry_delay", "retry_delay_max");
+    try {
+      return cluster.call(Request.toSubscription("PUT", name, "", body));
+    } catch (WeirException e) {
+      boolean isUnknown = e.problem.path("parameter").asText().startsWith("retry-delay");
+      if (hasDelay && !body.hasAny("attr-any") && (isUnknown || e.type().equals("needs_upgrade"))) {
+        throw e.withRemedy("upgrade weir on all nodes, or set retryDelay(Duration.ZERO)");
+      }
+      throw e;
+    }
+  }
+
+  /** With the present settings, only the options that cannot be changed can still conflict. */
+  private JsonNode putDespiteSettings(String name, Parameters options) {
+    try {
+      return put(name, options);
+    } catch (ConflictException e) {
+      if (!e.type().equals("exists")) {
+        throw e;
+      }
+      return put(name, options.withAll(settings(show(name))));
+    }
+  }
+
+  private static Parameters settings(JsonNode subscription) {
+    Parameters all = Parameters.NONE;
+    for (String name : COUNTS) {
+      all = all.with(name, subscription.path(name).asInt());
+    }
+    for (String name : DURATIONS) {
+      all = all.with(name, Duration.ofMillis(subscription.path(name + "_ms").asLong()));
+    }
+    return all;
+  }
+
+  private static Parameters changes(Parameters given, Parameters present) {
+    Parameters changes = Parameters.NONE;
+    for (var setting : present.values().entrySet()) {
+      Object value = given.values().get(setting.getKey());
+      if (value != null && !value.equals(setting.getValue())) {
+        changes = changes.with(setting.getKey(), value);
+      }
+    }
+    boolean hasDelay = present.withAll(changes).millis("retry_delay", 0) != 0;
+    return hasDelay ? changes : changes.without("retry_delay_max");
+  }
+}
