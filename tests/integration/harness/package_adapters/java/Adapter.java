@@ -110,7 +110,6 @@ final class Adapter {
       case "pause" -> pause();
       case "limit_rate" -> limitRate();
       case "change" -> client.changeSubscription(text("name"), delivery());
-      case "bench_callers" -> benchCallers();
       case "bench_produce" -> produceBatches();
       default -> {
         return ask();
@@ -251,24 +250,6 @@ final class Adapter {
     } catch (WeirException | UncheckedIOException e) {
       return describe(e);
     }
-  }
-
-  private void benchCallers() {
-    String text = "x".repeat(integer("size"));
-    var results = new ArrayList<CompletableFuture<Void>>();
-    for (int caller = 0; caller < integer("callers"); caller++) {
-      var result = new CompletableFuture<Void>();
-      start(
-          () -> {
-            for (int left = integer("count"); left > 0; left--) {
-              client.produce(namespace, NewEvent.text(text));
-            }
-            return null;
-          },
-          result);
-      results.add(result);
-    }
-    results.forEach(Adapter::await);
   }
 
   private static <T> Thread start(Supplier<T> work, CompletableFuture<T> result) {

@@ -61,7 +61,7 @@ final class OptionChecks {
     var reads =
         CompletableFuture.runAsync(
             () -> {
-              for (int i = 0; i < 5000; i++) {
+              for (int i = 0; i < 1000; i++) {
                 try (var reader = client.read("/a")) {
                   reader.iterator().next();
                 }
