@@ -26,7 +26,7 @@ defmodule Weir.Exchange do
           | {:throttled, non_neg_integer()}
 
   @doc """
-  `opts` has the `:kind` and `:deadline` for the pool, and the time limits `:connect` and `:silence`.
+  `opts` has the `:kind` and `:deadline` for the pool, and the limits `:connect` and `:silence`.
   With `:streams?`, success has the connection instead of the JSON, and the caller reads on.
   """
   @spec run(Config.t(), Token.t(), HTTP.request(), map()) :: {URI.t(), outcome()} | :full

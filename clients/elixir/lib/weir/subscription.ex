@@ -243,8 +243,9 @@ defmodule Weir.Subscription do
   # An answer may be on its way. Only a repeat of the request reveals its leases.
   defp cancel_fetch(state) do
     Task.shutdown(state.fetch, :brutal_kill)
+    opts = [timeout: @stop_ms, lease?: true]
 
-    case Queue.next(state.queue, state.request, state.opts.batch, timeout: @stop_ms, lease?: true) do
+    case Queue.next(state.queue, state.request, state.opts.batch, opts) do
       {:ok, answer} ->
         tell_gone(state, answer["gone"])
         Enum.map(answer["events"], & &1["lease"])
