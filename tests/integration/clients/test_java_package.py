@@ -7,6 +7,8 @@ import re
 import shutil
 
 from harness import toolchains
+from harness.certificates import Authority
+from harness.package_client import Client
 from harness.toolchains import examples, run
 from harness.weir_test import ROOT, Server, expect_equal, main, test
 
@@ -63,6 +65,21 @@ def has_options_that_a_node_understands(folder: str) -> None:
     built = toolchains.adapter("java").parent
     url = f"http://127.0.0.1:{Server(folder).port}"
     run("java", QUICK_START, "-cp", "classes:lib/*", "OptionChecks", url, cwd=built, seconds=180)
+
+
+@test
+def a_certificate_must_be_trusted_and_have_the_name(folder: str) -> None:
+    authority, other = Authority(f"{folder}/authority"), Authority(f"{folder}/other")
+    certificate, key = authority.sign("node", "DNS:localhost")
+    node = Server(folder, "--tls-certificate", certificate, "--tls-key", key)
+    for host, ca in (("localhost", other.file), ("127.0.0.1", authority.file)):
+        client = Client("java", node, base=f"https://{host}", ca=ca)
+        client.fails("Unavailable", "produce", namespace="/a", data="untrusted")
+    client = Client("java", node, base="https://localhost", ca=authority.file)
+    large = "x" * 1_000_000  # many records in both directions
+    client.ask("produce", namespace="/a", data=large)
+    items = client.send("consume", patterns=["/a"]).items()
+    expect_equal([item["text"] == large for item in items], [True])
 
 
 @test
