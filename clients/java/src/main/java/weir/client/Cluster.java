@@ -167,7 +167,7 @@ final class Cluster {
   private void finishClosing() {
     if (closing && workers.isEmpty()) {
       readers.forEach(EventReader::close);
-      futures.awaitAll();
+      futures.close();
       closed = true;
       sharing.close();
       tokens.close();

@@ -26,7 +26,7 @@ import javax.net.ssl.SSLContext;
 final class Connection implements AutoCloseable {
   private static final int BUFFER_BYTES = 32 << 10;
   private static final int HEAD_BYTES_MAX = 64 << 10;
-  private static final Pattern STATUS_LINE = Pattern.compile("HTTP/1\\.[01] \\d{3}( .*)?");
+  private static final Pattern STATUS_LINE = Pattern.compile("(?s)HTTP/1\\.[01] \\d{3}( .*)?");
 
   /** The head of an answer. The names of its headers are in lower case. */
   record Head(int status, boolean keepsAlive, Map<String, String> headers) {}
@@ -118,11 +118,12 @@ final class Connection implements AutoCloseable {
     for (String line = readLine(); !line.isEmpty(); line = readLine()) {
       int colon = line.indexOf(':');
       size += line.length();
-      if (colon < 0 || size > HEAD_BYTES_MAX) {
+      if (colon < 0 || line.indexOf('\r') >= 0 || size > HEAD_BYTES_MAX) {
         throw notHttp();
       }
       String name = line.substring(0, colon).toLowerCase(Locale.ROOT);
-      headers.put(name, line.substring(colon + 1).strip());
+      String value = line.substring(colon + 1).strip();
+      headers.merge(name, value, (old, next) -> old.equals(next) ? old : old + ", " + next);
     }
     return headers;
   }
@@ -162,6 +163,9 @@ final class Connection implements AutoCloseable {
     int status = readHead().status();
     if (status >= 300) {
       throw new IOException("the proxy has refused to connect, with status " + status);
+    }
+    if (buffer.hasRemaining()) { // these bytes would pass for the node's, without TLS
+      throw new IOException("the proxy has sent data before the TLS handshake");
     }
   }
 

@@ -3,7 +3,7 @@ package weir.client;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.RejectedExecutionException;
-import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 
 /** The writes that return a future. Their memory is bounded, and closing waits for them. */
@@ -11,73 +11,125 @@ final class Futures {
   private static final int BYTES_MAX = 64 << 20;
   private static final int OVERHEAD_BYTES = 512;
 
+  /**
+   * The future of a write. The write ends before the application's callbacks run, because they may
+   * start the next write or close the client. If the application completes the future, as {@code
+   * orTimeout} does, the write goes on.
+   */
+  final class Write<T> extends CompletableFuture<T> {
+    private final int weight;
+    private final AtomicBoolean ended = new AtomicBoolean();
+    private final CompletableFuture<Void> cancelled = new CompletableFuture<>();
+
+    private Write(int weight) {
+      this.weight = weight;
+    }
+
+    void succeed(T result) {
+      if (end()) {
+        complete(result);
+      }
+    }
+
+    void fail(Throwable error) {
+      if (end()) {
+        completeExceptionally(error);
+      }
+    }
+
+    boolean hasEnded() {
+      return ended.get();
+    }
+
+    void onCancel(Runnable action) {
+      cancelled.thenRun(action);
+    }
+
+    @Override
+    public boolean cancel(boolean mayInterrupt) {
+      if (end()) {
+        cancelled.complete(null);
+      }
+      return super.cancel(mayInterrupt);
+    }
+
+    private boolean end() {
+      boolean isFirst = ended.compareAndSet(false, true);
+      if (isFirst) {
+        release(weight);
+      }
+      return isFirst;
+    }
+  }
+
   private final Cluster cluster;
-  private final Semaphore room = new Semaphore(BYTES_MAX);
+  private int bytes;
+  private boolean closed;
 
   Futures(Cluster cluster) {
     this.cluster = cluster;
   }
 
   /** Returns the future of a write of this size. It has failed if the write must not start. */
-  <T> CompletableFuture<T> admit(int size) {
+  synchronized <T> Write<T> admit(int size) {
     int weight = (int) Math.min((long) size + OVERHEAD_BYTES, BYTES_MAX);
-    if (cluster.isClosing()) {
-      return CompletableFuture.failedFuture(Cluster.closedError());
+    if (!closed && bytes + weight <= BYTES_MAX) {
+      bytes += weight;
+      return new Write<>(weight);
     }
-    if (!room.tryAcquire(weight)) {
-      return CompletableFuture.failedFuture(
-          new UnavailableException(
-              "64 MiB of writes are unfinished: wait for their futures", null));
-    }
-    var future = new CompletableFuture<T>();
-    future.whenComplete((result, error) -> room.release(weight));
-    return future;
+    var refused = new Write<T>(0);
+    refused.fail(
+        closed
+            ? Cluster.closedError()
+            : new UnavailableException(
+                "64 MiB of writes are unfinished: wait for their futures", null));
+    return refused;
   }
 
   /** Completes the future with a blocking write. Cancelling the future interrupts the write. */
-  <T> CompletableFuture<T> run(CompletableFuture<T> future, Supplier<T> write) {
-    return execute(future, () -> future.complete(write.get()));
+  <T> CompletableFuture<T> run(Write<T> future, Supplier<T> write) {
+    return execute(future, () -> future.succeed(write.get()));
   }
 
   /** Runs a step of the future's write in one of the client's threads. */
-  <T> CompletableFuture<T> execute(CompletableFuture<T> future, Runnable step) {
+  <T> CompletableFuture<T> execute(Write<T> future, Runnable step) {
     Runnable guarded =
         () -> {
           try {
-            if (!future.isDone()) {
+            if (!future.hasEnded()) {
               step.run();
             }
           } catch (RuntimeException | Error e) {
-            future.completeExceptionally(e);
+            future.fail(e);
           }
         };
     try {
-      Future<?> task = cluster.threads.queued.submit(guarded);
-      onCancel(future, () -> task.cancel(true));
+      if (!future.hasEnded()) {
+        Future<?> task = cluster.threads.queued.submit(guarded);
+        future.onCancel(() -> task.cancel(true));
+      }
     } catch (RejectedExecutionException e) {
-      future.completeExceptionally(Cluster.closedError());
+      future.fail(Cluster.closedError());
     }
     return future;
   }
 
-  static void onCancel(CompletableFuture<?> future, Runnable action) {
-    future.whenComplete(
-        (result, error) -> {
-          if (future.isCancelled()) {
-            action.run();
-          }
-        });
-  }
-
   /** Waits for the unfinished writes, unless the caller is a callback that would hold them up. */
-  void awaitAll() {
+  synchronized void close() {
+    closed = true;
     try {
-      if (!cluster.threads.includeCaller()) {
-        room.acquire(BYTES_MAX);
-        room.release(BYTES_MAX);
+      while (bytes > 0 && !cluster.threads.includeCaller()) {
+        wait();
       }
     } catch (InterruptedException e) {
       Thread.currentThread().interrupt();
+    }
+  }
+
+  private synchronized void release(int weight) {
+    bytes -= weight;
+    if (bytes == 0) {
+      notifyAll();
     }
   }
 }

@@ -53,8 +53,7 @@ final class Producer {
     }
     var waiter = new Sharing.Waiter(namespace, events.get(0), deadline);
     boolean hasToken = cluster.tokens.peek() != null;
-    CompletableFuture<Produced> future =
-        cluster.futures.admit(request.body().length + waiter.size());
+    Futures.Write<Produced> future = cluster.futures.admit(request.body().length + waiter.size());
     if (!hasToken) { // the supplier may block
       return cluster.futures.execute(
           future,
@@ -63,26 +62,26 @@ final class Producer {
             share(waiter, future, singly);
           });
     }
-    if (!future.isDone()) {
+    if (!future.hasEnded()) {
       share(waiter, future, singly);
     }
     return future;
   }
 
   private void share(
-      Sharing.Waiter waiter, CompletableFuture<Produced> future, Supplier<Produced> singly) {
+      Sharing.Waiter waiter, Futures.Write<Produced> future, Supplier<Produced> singly) {
     waiter.result.whenComplete(
         (shared, error) -> {
           if (error != null) {
-            future.completeExceptionally(error);
+            future.fail(error);
           } else if (shared != null) {
-            future.complete(shared);
+            future.succeed(shared);
           } else {
             cluster.futures.run(future, singly);
           }
         });
     cluster.sharing.join(waiter);
-    Futures.onCancel(future, () -> cluster.sharing.leave(waiter));
+    future.onCancel(() -> cluster.sharing.leave(waiter));
   }
 
   private static boolean mayShare(String namespace, List<NewEvent> events, ProduceOptions options) {

@@ -78,7 +78,8 @@ final class Sharing {
   void join(Waiter waiter) {
     synchronized (this) {
       if (closing.isCancelled()) {
-        throw Cluster.closedError();
+        waiter.result.completeExceptionally(Cluster.closedError());
+        return;
       }
       if (!watching) {
         cluster.threads.prompt.execute(this::watch);

@@ -1,6 +1,9 @@
 package weir.client;
 
 import java.io.IOException;
+import java.lang.ref.PhantomReference;
+import java.lang.ref.Reference;
+import java.lang.ref.ReferenceQueue;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.SocketTimeoutException;
@@ -9,12 +12,18 @@ import java.nio.channels.ClosedChannelException;
 import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
+import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
+import java.util.concurrent.ConcurrentHashMap;
 
 /** A TCP connection whose waits have a time limit, and end at an interrupt or a close. */
 final class Wire implements AutoCloseable {
-  private final SocketChannel channel = SocketChannel.open();
+  private static final Map<Reference<?>, SocketChannel> OPEN = new ConcurrentHashMap<>();
+  private static final ReferenceQueue<Wire> FORGOTTEN = new ReferenceQueue<>();
+
+  private final Reference<Wire> reference = new PhantomReference<>(this, FORGOTTEN);
+  private final SocketChannel channel;
   private final Cancellation closing = new Cancellation();
   private volatile Selector selector;
 
@@ -24,7 +33,17 @@ final class Wire implements AutoCloseable {
   /** The number of bytes that the system has taken. */
   long written;
 
-  Wire() throws IOException {}
+  /**
+   * Also closes the channels of clients that were dropped without a close. The garbage collector
+   * does not close a channel, and a Cleaner would leave a thread.
+   */
+  Wire() throws IOException {
+    for (var each = FORGOTTEN.poll(); each != null; each = FORGOTTEN.poll()) {
+      closeChannel(each);
+    }
+    channel = SocketChannel.open();
+    OPEN.put(reference, channel);
+  }
 
   void connect(String host, int port, long connectMillis) throws IOException {
     var address = new InetSocketAddress(lookUp(host), port);
@@ -73,15 +92,22 @@ final class Wire implements AutoCloseable {
   /** Any thread may call it. */
   @Override
   public void close() {
-    try {
-      channel.close();
-    } catch (IOException ignored) {
-      // The descriptor is free all the same.
-    }
+    closeChannel(reference);
     closing.cancel();
     Selector waiting = selector;
     if (waiting != null) {
       waiting.wakeup();
+    }
+  }
+
+  private static void closeChannel(Reference<?> wire) {
+    SocketChannel open = OPEN.remove(wire);
+    try {
+      if (open != null) {
+        open.close();
+      }
+    } catch (IOException ignored) {
+      // The descriptor is free all the same.
     }
   }
 

@@ -114,12 +114,16 @@ public final class Worker implements Runnable, AutoCloseable {
     cancellation.cancel();
   }
 
-  /** Stops the worker, and waits until {@link #run} has ended, unless a handler is the caller. */
+  /**
+   * Stops the worker, and waits until {@link #run} has ended, unless the caller is a handler or a
+   * future's callback.
+   */
   @Override
   public void close() {
     stop();
     Thread caller = Thread.currentThread();
     if (runner.get() == null
+        || cluster.threads.includeCaller()
         || cluster.workers.stream().anyMatch(worker -> worker.runner.get() == caller)) {
       return;
     }

@@ -8,6 +8,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
 import java.net.ProxySelector;
+import java.net.SocketTimeoutException;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -15,6 +16,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
+import java.util.concurrent.TimeoutException;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
@@ -163,6 +165,119 @@ class ConnectionsTest {
     } finally {
       ProxySelector.setDefault(before);
     }
+  }
+
+  @Test
+  void proxyCannotAnswerForANodeWithTls() throws Exception {
+    ProxySelector before = ProxySelector.getDefault();
+    ProxySelector.setDefault(ProxySelector.of(node.address()));
+    try (var secure = WeirClient.builder("https://[::1]:3000").build()) {
+      var write = secure.produceAsync("/a", EVENT, EVENT);
+      try {
+        node.expect("CONNECT [::1]:3000 ").write("HTTP/1.1 200 OK\r\n\r\n" + SIZED).expectClosed();
+      } finally {
+        write.cancel(true);
+      }
+    } finally {
+      ProxySelector.setDefault(before);
+    }
+  }
+
+  @Test
+  void ambiguousHeadIsNoSuccess() throws Exception {
+    for (String header : List.of("Content-Length: 99", "Weir-Last-Id: 1\rA: b")) {
+      var write = client.produceAsync("/a", EVENT, EVENT);
+      node.expect().write(SIZED.replace("Weir-Cluster", header + "\r\nWeir-Cluster"));
+      assertFails(UnknownOutcomeException.class, write);
+    }
+  }
+
+  @Test
+  void anyConnectionHeaderMayAskForTheClose() throws Exception {
+    var write = client.produceAsync("/a", EVENT, EVENT);
+    String lines = " \u0445\r\nConnection: close\r\nConnection: keep-alive\r\n"; // 0xd1 0x85
+    node.expect().write(SIZED.replace(" X\r\n", lines)).expectClosed();
+    assertEquals("1", write.get().id());
+  }
+
+  @Test
+  void forgottenClientLosesItsConnectionsWhenAnotherConnects() throws Exception {
+    var write = threads.submit(() -> node.client().build().produce("/a", EVENT));
+    var forgotten = node.expect().write(SIZED).socket();
+    write.get();
+    forgotten.setSoTimeout(10);
+    while (true) {
+      System.gc();
+      var next = client.produceAsync("/a", EVENT, EVENT);
+      node.expect().answer(201, STORED);
+      next.get();
+      try {
+        assertEquals(-1, forgotten.getInputStream().read());
+        return;
+      } catch (SocketTimeoutException stillOpen) {
+        // The collector may need another round.
+      }
+    }
+  }
+
+  @Test
+  void callbackFindsTheMemoryOfItsFutureFree() throws Exception {
+    var large = client.produceAsync("/a", NewEvent.text("x".repeat(64 << 20)));
+    var next = large.handle((result, error) -> client.produceAsync("/a", EVENT));
+    large.cancel(true);
+    assertTrue(next.get().cancel(true), "the next write has failed");
+  }
+
+  @Test
+  void callbackOfACancelledFutureMayCloseTheClient() throws Exception {
+    var write = client.produceAsync("/a", EVENT);
+    var closed = write.handle((result, error) -> closeClient());
+    var call = node.expect();
+    threads.submit(() -> write.cancel(true));
+    call.expectClosed();
+    closed.get();
+  }
+
+  @Test
+  void callbackMayCloseTheClientWhileAWorkerRuns() throws Exception {
+    var running = threads.submit(client.worker("s").build(Job::ack));
+    node.expect("/next");
+    var closed = client.produceAsync("/a", EVENT).thenApply(result -> closeClient());
+    node.expect("/events").answer(201, STORED);
+    node.expect("/next").answer(200, "{}");
+    running.get();
+    closed.get();
+  }
+
+  @Test
+  void handlerMayUseFuturesWhileTheClientWaitsForItsJob() throws Exception {
+    Worker.Handler handler =
+        job -> {
+          client.close();
+          client.produceAsync("/a", EVENT).get();
+        };
+    var running = threads.submit(client.worker("s").build(handler));
+    node.expect("/next").answer(200, WeirClientTest.JOBS);
+    node.expect("/events").answer(201, STORED);
+    node.expect("/ack", "L1").answer(200, "{}");
+    node.expect("/return", "L2").answer(200, "{}");
+    running.get();
+  }
+
+  @Test
+  void writeGoesOnAfterItsFutureHasTimedOut() throws Exception {
+    client.produceAsync("/holder", KEYED, EVENT);
+    var held = node.expect("holder");
+    client.produceAsync("/late", KEYED, EVENT).completeExceptionally(new TimeoutException());
+    var closed = threads.submit(client::close);
+    held.answer(201, STORED);
+    node.expect("late").answer(201, STORED);
+    closed.get();
+  }
+
+  private Void closeClient() {
+    client.close();
+    return null;
   }
 
   private static void assertFails(Class<?> type, CompletableFuture<?> future) {

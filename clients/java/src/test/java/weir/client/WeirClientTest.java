@@ -32,7 +32,7 @@ import org.junit.jupiter.api.Timeout;
 
 @Timeout(120)
 class WeirClientTest {
-  private static final String JOBS =
+  static final String JOBS =
       "{'ack_wait_ms':900000,'retry_delay_ms':1,'events':"
           + "[{'id':'1','lease':'L1'},{'id':'2','lease':'L2'}]}";
   private static final String DENIED = "{'type':'urn:weir:denied','detail':'no'}";
