@@ -229,6 +229,27 @@ defmodule WeirTest do
     end
   end
 
+  test "a repeat of a failed ack_through has the same leases" do
+    start_client()
+    {:ok, subscription} = Weir.subscribe(@client, "s", self(), batch: 3)
+    assert_receive {:request, socket, _}
+    events = for lease <- ~w(l1 l22 l333), do: %{@event | lease: lease}
+    answer(socket, 200, %{events: events, ack_wait_ms: 600_000})
+    assert_receive {:events, [_, second, _]}
+    length = "Content-Length: #{byte_size(~s({"leases":["l1","l22"]}))}"
+
+    for _ <- 1..2 do
+      task = Task.async(Weir, :ack_through, [subscription, second])
+      assert_receive {:request, socket, "POST /subscriptions/s/ack" <> head}
+      assert head =~ length
+      refuse(socket, 400, "invalid")
+      assert {:error, _} = await(task)
+    end
+
+    Process.unlink(subscription)
+    Process.exit(subscription, :kill)
+  end
+
   test "a forgotten ack is logged" do
     start_client()
     {:ok, subscription} = Weir.subscribe(@client, "s", self())

@@ -16,7 +16,7 @@ defmodule Weir.Subscription do
   # `:fetch` and `:extend` are tasks, `:request` is the id of the unanswered fetch, and `:held` has
   # the leases that the subscriber has not settled, including those that are `:lost`. `:batch` has
   # the lease and the attempt of each event of the last batch. `:delays?` says that the
-  # subscription has a retry delay of its own.
+  # subscription has a retry delay of its own. `:unacked` has the leases of a failed `ack_through`.
   defstruct [
     :queue,
     :subscriber,
@@ -31,6 +31,7 @@ defmodule Weir.Subscription do
     batch: [],
     held: [],
     lost: [],
+    unacked: [],
     extensions: 0,
     subscribed?: false
   ]
@@ -88,7 +89,12 @@ defmodule Weir.Subscription do
   @spec ack_through(pid(), Event.t()) :: :ok | {:error, Error.t()}
   def ack_through(subscription, %Event{lease: lease}) when lease != nil do
     leases = GenServer.call(subscription, {:through, lease}, :infinity)
-    settle(subscription, :ack, Enum.map(leases, &%Event{lease: &1}), [])
+
+    with {:error, _} = error <-
+           settle(subscription, :ack, Enum.map(leases, &%Event{lease: &1}), []) do
+      GenServer.cast(subscription, {:unacked, leases})
+      error
+    end
   end
 
   @impl true
@@ -108,10 +114,15 @@ defmodule Weir.Subscription do
     do: {:reply, {state.queue, [{leases, opts}]}, state}
 
   def handle_call({:through, lease}, _from, state) do
-    case state.batch |> Enum.map(&elem(&1, 0)) |> Enum.split_while(&(&1 != lease)) do
+    order =
+      if lease in state.unacked, do: state.unacked, else: Enum.map(state.batch, &elem(&1, 0))
+
+    open = MapSet.new(state.held ++ state.unacked)
+
+    case Enum.split_while(order, &(&1 != lease)) do
       # An event of an earlier batch says nothing about this batch.
       {_all, []} -> {:reply, [lease], state}
-      {earlier, _rest} -> {:reply, Enum.filter(earlier ++ [lease], &(&1 in state.held)), state}
+      {earlier, _rest} -> {:reply, Enum.filter(earlier ++ [lease], &(&1 in open)), state}
     end
   end
 
@@ -122,7 +133,10 @@ defmodule Weir.Subscription do
   end
 
   @impl true
-  def handle_cast({:release, leases}, state), do: {:noreply, release(state, leases)}
+  def handle_cast({:release, leases}, state),
+    do: {:noreply, release(%{state | unacked: state.unacked -- leases}, leases)}
+
+  def handle_cast({:unacked, leases}, state), do: {:noreply, %{state | unacked: leases}}
 
   @impl true
   def handle_info({ref, result}, state) when ref == state.fetch.ref,

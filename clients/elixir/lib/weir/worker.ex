@@ -124,8 +124,15 @@ defmodule Weir.Worker do
 
   defp serve(worker, state) do
     receive do
-      {^worker, :run, event} -> send(worker, {self(), :result, run(state, event)})
-      _other -> :ok
+      {^worker, :run, event} ->
+        result = run(state, event)
+        # A handler that traps exits must not hide the crashes of later events.
+        Process.flag(:trap_exit, false)
+        if not Process.alive?(worker), do: exit(:shutdown)
+        send(worker, {self(), :result, result})
+
+      _other ->
+        :ok
     end
 
     serve(worker, state)

@@ -51,6 +51,46 @@ defmodule Weir.WorkerTest do
     for event <- parked, do: assert(event.attributes["reason"] =~ "no #{event.data}")
   end
 
+  test "a handler that traps exits does not hide a later crash", %{name: name} do
+    test = self()
+
+    handler = fn event ->
+      send(test, {:working, self()})
+
+      if event.data == "a",
+        do: Process.flag(:trap_exit, true),
+        else: [event] |> Task.async_stream(&raise("no #{&1.data}")) |> Stream.run()
+
+      :ok
+    end
+
+    start_supervised!({Weir.Worker, client: @client, subscription: name, handler: handler})
+    # With two attempts for "b", the fourth call comes after "b" is parked.
+    for _ <- 1..4, do: assert_receive({:working, _})
+
+    assert {:ok, [%{data: "b"}]} =
+             Weir.read(@client, "/$weir/parked/" <> name, follow: true, limit: 1)
+  end
+
+  test "a handler that traps exits ends with its worker", %{name: name} do
+    test = self()
+
+    handler = fn _event ->
+      Process.flag(:trap_exit, true)
+      send(test, {:working, self(), Process.get(:"$callers")})
+      assert_receive {:EXIT, _, :killed}
+      :ok
+    end
+
+    {:ok, worker} = Weir.Worker.start_link(client: @client, subscription: name, handler: handler)
+    Process.unlink(worker)
+    # Ecto's sandbox and Mox find a worker's allowance through the callers.
+    assert_receive {:working, runner, [^worker | _]}
+    ref = Process.monitor(runner)
+    Process.exit(worker, :kill)
+    assert_receive {:DOWN, ^ref, _, _, _}
+  end
+
   test "a handler parks an event at its first attempt", %{name: name} do
     handler = &{:park, "no #{&1.data}"}
     start_supervised!({Weir.Worker, client: @client, subscription: name, handler: handler})
