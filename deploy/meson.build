@@ -138,7 +138,6 @@ contents = [
   ['msgpack-c', 'BSL-1.0', msgpack.version()],
   ['openssl', 'Apache-2.0', libssl.version()],
   ['rocksdb', 'Apache-2.0 OR GPL-2.0-only', versions['rocksdb/version.h']],
-  ['systemd', 'LGPL-2.1-or-later', systemd.version()],
   ['xxhash', 'BSD-2-Clause', xxhash.version()],
   ['zlib', 'Zlib', zlib.version()],
 ]

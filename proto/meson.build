@@ -126,7 +126,11 @@ if get_option('client_only')
   subdir_done()
 endif
 
-os_library = static_library('weir-os', files('os/file_owner.c'), dependencies: [base])
+os_library = static_library(
+  'weir-os',
+  files('os/file_owner.c', 'os/service_manager.c'),
+  dependencies: [base],
+)
 os = declare_dependency(link_with: os_library, dependencies: [base])
 
 fyaml = dependency('libfyaml')

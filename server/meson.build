@@ -1,5 +1,4 @@
 ev = compiler.find_library('ev', has_headers: 'ev.h')
-systemd = dependency('libsystemd')
 
 config_library = static_library(
   'weir-server-config',
@@ -456,14 +455,14 @@ run_library = static_library(
     'supervisor.c',
     'temporary_directory.c',
   ),
-  dependencies: [model, text, base, os, systemd],
+  dependencies: [model, text, base, os],
 )
 
 server = executable(
   'weir-server',
   files('main.c'),
   link_with: run_library,
-  dependencies: [net, frontend, node, config, logger, storage, model, base, systemd],
+  dependencies: [net, frontend, node, config, logger, storage, model, base],
   install: true,
 )
 

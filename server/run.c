@@ -19,9 +19,9 @@
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 #include <sys/time.h>
-#include <systemd/sd-daemon.h>
 #include <unistd.h>
 
+#include "proto/os/service_manager.h"
 #include "server/certificate_watch.h"
 #include "server/config/config.h"
 #include "server/config/memory_budget.h"
@@ -135,7 +135,7 @@ static void stop_in_time(struct supervisor *supervisor, const struct config *con
         .it_value = {.tv_sec = left_ms / 1000, .tv_usec = left_ms % 1000 * 1000},
     };
     sigset_t signals;
-    sd_notify(0, "STOPPING=1\nSTATUS=finishing accepted requests");
+    service_manager_notify("STOPPING=1\nSTATUS=finishing accepted requests");
     sigaction(SIGTERM, &second, NULL);
     sigaction(SIGINT, &second, NULL);
     sigaction(SIGALRM, &over, NULL);
@@ -184,7 +184,7 @@ static void complain(const struct config *config, struct logger *logger, char *c
         (void)fclose(stream);
     }
     fprintf(stderr, "weir-server: %s%s\n", failure, advice ? advice : "");
-    sd_notifyf(0, "STATUS=%s%s", failure, advice ? advice : "");
+    service_manager_notify("STATUS=%s%s", failure, advice ? advice : "");
     if (logger != NULL && strcmp(config->log_dest, "stderr") != 0) {
         logger_write(logger, LOG_ERROR, "server", "%s%s", failure, advice ? advice : "");
     }
@@ -195,7 +195,7 @@ static void say_phase(const struct supervisor *supervisor)
 {
     struct reason why = {0};
     if (atomic_load(&supervisor->node->view.may_produce)) {
-        sd_notify(0, "READY=1\nSTATUS=ready");
+        service_manager_notify("READY=1\nSTATUS=ready");
         return;
     }
     cluster_why_not(supervisor->node, &why);
@@ -203,7 +203,7 @@ static void say_phase(const struct supervisor *supervisor)
                             ? "not serving reads or accepting new events yet"
                             : "ready to read; not accepting new events yet";
     logger_write(supervisor->logger, LOG_INFO, "server", "%s: %s", state, why.text);
-    sd_notifyf(0, "READY=1\nSTATUS=%s: %s", state, why.text);
+    service_manager_notify("READY=1\nSTATUS=%s: %s", state, why.text);
 }
 
 static void say_ready(struct server *server, const struct config *config)
@@ -227,9 +227,10 @@ static void tell_systemd(const struct supervisor *supervisor)
     if (store_refusal(supervisor->store, &why) == 0) {
         cluster_why_not(supervisor->node, &why);
     }
-    sd_notifyf(0, "%sSTATUS=%" PRIu64 " connections, %" PRIu64 " events%s%s",
-               supervisor->is_watched ? "WATCHDOG=1\n" : "", net_connections_count(supervisor->net),
-               status.events, why.text[0] == '\0' ? "" : "; not accepting new events: ", why.text);
+    service_manager_notify("%sSTATUS=%" PRIu64 " connections, %" PRIu64 " events%s%s",
+                           supervisor->is_watched ? "WATCHDOG=1\n" : "",
+                           net_connections_count(supervisor->net), status.events,
+                           why.text[0] == '\0' ? "" : "; not accepting new events: ", why.text);
 }
 
 // ERR_INVALID: the node has stopped by itself, because a peer has shown a setting to be wrong.
@@ -237,8 +238,8 @@ static int serve_until_stopped(struct supervisor *supervisor, const struct confi
                                int signal_fd, struct reason *reason)
 {
     int err = 0;
-    uint64_t watchdog_us = 0;
-    supervisor->is_watched = sd_watchdog_enabled(0, &watchdog_us) > 0;
+    uint64_t watchdog_us = service_manager_watchdog_us();
+    supervisor->is_watched = watchdog_us > 0;
     int64_t quarter_ms = (int64_t)(watchdog_us / 4000);
     if (supervisor->is_watched && quarter_ms < supervisor->period_ms) {
         supervisor->period_ms = quarter_ms < PERIOD_MS_MIN ? PERIOD_MS_MIN : quarter_ms;

@@ -141,6 +141,7 @@ TABLE = {
     # Signing needs no client.
     + ["proto/model/derived_token.h", "proto/model/rights_text.h", "proto/model/token.h"],
     "client-cli/common": PROGRAM
+    + ["proto/os/service_manager.h"]
     + ["proto/model/number_range.h"]  # notices name numbers
     + ["proto/model/gone_doubt.h", "proto/model/gone_notice.h"]  # and causes, as a node does
     + ["proto/model/numbered.h"]  # the cursor of a barrier
@@ -242,7 +243,6 @@ LIBRARIES = {
     ),
     "microhttpd.h": (("client-cli/serve/gateway.c",), 1),
     "curl/": (("client-cli/common/http.c",), 1),
-    "systemd/": (("server/",), 2),
     "jansson.h": (
         (
             "proto/text/event_json.c",
@@ -257,7 +257,7 @@ LIBRARIES = {
         ("proto/tls/tls.c", "server/net/", "client/", "examples/", "client-cli/connect/amqp.c")
         + ("client-cli/connect/postgres_connection.c",)  # gives up a server that is silent
         + ("client-cli/serve/",)
-        + ("client-cli/common/unit_status.c",),  # a datagram to systemd
+        + ("proto/os/service_manager.c",),  # a datagram to systemd
         None,
     ),
     "netinet/": (

@@ -89,6 +89,26 @@ def next_sign_of_life(notify):
 
 
 @test
+def readiness_reaches_a_busy_systemd_and_the_watchdog_of_a_parent_is_ignored(folder: str) -> None:
+    name = f"weir-test-{os.getpid()}"
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as notify:
+        notify.bind("\0" + name)
+        notify.settimeout(60)
+        # Only an error for a new sender shows that the receiver's queue is full.
+        with contextlib.suppress(BlockingIOError):
+            while True:
+                with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as sender:
+                    sender.sendto(b"other", socket.MSG_DONTWAIT, "\0" + name)
+        watchdog = {"WATCHDOG_USEC": "800000", "WATCHDOG_PID": str(os.getpid())}
+        Server(folder, env={"NOTIFY_SOCKET": "@" + name, **watchdog})
+        while (message := notify.recv(4096)) == b"other":
+            pass
+        expect(message.startswith(b"READY=1\n"), "the first message", message)
+        message = notify.recv(4096)
+        expect(message.startswith(b"STATUS="), "the second message", message)
+
+
+@test
 def a_server_that_waits_for_its_disk_is_alive(folder):
     if FDATASYNC is None:
         raise Skip("the number of fdatasync is not known here")
