@@ -801,7 +801,7 @@ export interface NodeOptions {
   settings?: Record<string, unknown>;
   /** Turns access on, which a directory remembers. */
   adminToken?: string;
-  /** The path of weir-server, if it is not in PATH. */
+  /** The path of weir-server. The default is that of the package weir-bin, or else PATH's. */
   program?: string;
 }
 

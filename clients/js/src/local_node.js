@@ -22,6 +22,11 @@ function load(specifier) {
   return import(/* webpackIgnore: true */ /* @vite-ignore */ specifier);
 }
 
+/** Runtimes and bundlers report a missing package with different errors. */
+function findServer() {
+  return load("weir-bin").then((found) => found.serverPath, () => "weir-server");
+}
+
 /**
  * @param {string} program @param {string} place
  * @param {object} settings @param {string} [token]
@@ -42,7 +47,7 @@ async function spawnServer(program, place, settings, token) {
     });
     await new Promise((resolve, reject) => {
       server.on("spawn", resolve).on("error", (/** @type {any} */ cause) => {
-        const remedy = "install weir-server, or pass its path as `program`";
+        const remedy = "install weir-server or the weir-bin tarball, or pass its path as `program`";
         reject(new WeirError(`cannot run ${program}: ${cause.code}; ${remedy}`, { cause }));
       });
     });
@@ -75,7 +80,7 @@ async function readUrl(server, ended) {
 /** @param {import("../index.js").NodeOptions} options */
 export async function startNode(options = {}) {
   checkOptions(options, "directory settings adminToken program");
-  const { directory, settings = {}, program = "weir-server" } = options;
+  const { directory, settings = {}, program = await findServer() } = options;
   if (!process?.versions?.node) {
     throw new TypeError("startNode needs Node.js");
   }

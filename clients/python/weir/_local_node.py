@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import importlib.util
 import json
 import os
 import re
@@ -96,14 +97,15 @@ def local_node(
     *,
     settings: Mapping[str, object] | None = None,
     admin_token: str | None = None,
-    program: str | os.PathLike[str] = "weir-server",
+    program: str | os.PathLike[str] | None = None,
 ) -> NodeContext:
     """Runs a node on a free loopback port, until the `with` block or this process ends.
 
     `with` gives a blocking client, and `async with` gives a client for asyncio.
     Without a `directory`, the data is temporary, and a random token keeps other users out.
     `admin_token` turns access on, which a directory remembers. `settings` has the keys of
-    weir.yaml. Raises WeirError if the node does not start, or at the end if it has failed.
+    weir.yaml. The default `program` is that of the package weir-bin, or else weir-server in PATH.
+    Raises WeirError if the node does not start, or at the end if it has failed.
     """
     config: dict[str, object] = {"port": 0, **(settings or {})}
     if "data_dir" in config:
@@ -111,13 +113,20 @@ def local_node(
     if directory is None and admin_token is None:
         admin_token = "weir_" + secrets.token_urlsafe(32)
     place = "--temporary" if directory is None else f"--data-dir={os.fspath(directory)}"
-    command = [os.fspath(program), place]
+    command = [_find_server() if program is None else os.fspath(program), place]
     return NodeContext(lambda: _spawn(command, config, admin_token), admin_token)
 
 
 def _check_end(status: int) -> None:
     if status != 0:
         raise WeirError(f"weir-server ended with status {status}; set log.dest to keep its log")
+
+
+def _find_server() -> str:
+    package = importlib.util.find_spec("weir_bin")
+    if package is None or package.origin is None:
+        return "weir-server"
+    return os.path.join(os.path.dirname(package.origin), "bin", "weir-server")
 
 
 def _spawn(
@@ -140,7 +149,7 @@ def _spawn(
                 start_new_session=True,  # the application may still need its node after Ctrl-C
             )
         except OSError as error:
-            remedy = "install weir-server, or pass its path as `program`"
+            remedy = "install weir-server or the weir_bin wheel, or pass its path as `program`"
             raise WeirError(f"cannot run {command[0]}: {error.strerror}; {remedy}") from None
 
 
