@@ -119,7 +119,7 @@ integration_tests = {
     'install': 120,
     'manifests': 240,
     'packages': 240,
-    'release': 240,
+    'release': 400,
     'rolling_restart': 120,
   },
   'followers': {
@@ -307,7 +307,8 @@ foreach folder, folder_tests : integration_tests
       env: {'WEIR_BUILD': meson.project_build_root()},
       protocol: 'tap',
       suite: suites,
-      depends: [server, weir, examples, bucket_tool, embed_tool, exit_tools, split_backup, name == 'llhttp' ? [http_unit_programs, http_fuzzer] : []],
+      depends: [server, weir, examples, bucket_tool, embed_tool, exit_tools, split_backup, name == 'llhttp' ? [http_unit_programs, http_fuzzer] : [],
+                name == 'release' ? config_unit_programs : []],
       timeout: seconds,
     )
   endforeach

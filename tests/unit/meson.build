@@ -727,6 +727,7 @@ fs = import('fs')
 # Optimising a test takes longer than running it. _FORTIFY_SOURCE needs optimisation.
 unoptimised = {'override_options': ['optimization=0'], 'c_args': '-U_FORTIFY_SOURCE'}
 http_unit_programs = [] # test_llhttp.py links them again
+config_unit_programs = [] # test_release.py runs them with another libfyaml
 foreach block, tests : unit_tests
   shared = []
   if 'sources' in tests
@@ -757,5 +758,6 @@ foreach block, tests : unit_tests
       timeout: tests.get('timeout', 120),
     )
     http_unit_programs += block == 'server/frontend/http' ? [program] : []
+    config_unit_programs += block == 'server/config' ? [program] : []
   endforeach
 endforeach

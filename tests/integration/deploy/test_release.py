@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""deploy/release: the same bytes twice, and a tarball that needs nothing but glibc.
+"""deploy/release: the same bytes twice, and programs that need only the C and C++ runtimes.
 
 The Debian packages are made of this build, without compiling it again.
 """
@@ -15,23 +15,42 @@ import zipfile
 from urllib.parse import unquote
 
 from debian_packages import call, make_packages
-from harness.weir_test import ROOT, Skip, expect, expect_equal, main, slow_test
+from harness.weir_test import BUILD, ENVIRONMENT, ROOT, Skip
+from harness.weir_test import expect, expect_equal, main, slow_test
 
 RELEASE = os.path.join(ROOT, "deploy", "release")
 LIST_CONTENTS = os.path.join(ROOT, "deploy", "list-contents")
-GLIBC = re.compile(r"/(ld-linux[^/]*|lib(c|m|pthread|dl|rt))\.so\.\d+$")
+RUNTIMES = re.compile(r"/(ld-linux[^/]*|lib(c|m|pthread|dl|rt|gcc_s|stdc\+\+))\.so\.\d+$")
+NOT_BUNDLED = re.compile(r"lib(systemd|gcrypt|gpg-error|stdc\+\+|gcc_s)\.")
 
-# In namespaces of its own: a root that has only glibc and the unpacked tarball.
+# In namespaces of its own: a root that has only those runtimes and the unpacked tarball.
 USE = """
 root=$1 bin=$2
 ip link set lo up
 mount -t proc proc "$root/proc"
 mount --rbind /dev "$root/dev"
-chroot "$root" "$bin/weir-server" --data-dir /data --max-memory 64 &
+echo "max_memory_mb: 64" > "$root/weir.yaml"
+chroot "$root" "$bin/weir-server" --data-dir /data --config /weir.yaml &
 chroot "$root" "$bin/weir" produce --connect-timeout 60s --quiet -n /a -d apple
 chroot "$root" "$bin/weir" consume -n /a --output raw
 kill $!
 wait $!
+"""
+
+PYTHON_SCRIPT = """
+import os, weir
+with weir.local_node(settings={"max_memory_mb": 64}) as node:
+    node.produce("/a", "apple")
+    print(*(event.text for event in node.consume("/a")), os.readlink(f"/proc/{node.pid}/exe"))
+"""
+JAVASCRIPT_SCRIPT = """
+import { readlinkSync } from "node:fs";
+import { startNode } from "weir-client";
+const node = await startNode({ settings: { max_memory_mb: 64 } });
+await node.produce("/a", "apple");
+for await (const event of node.consume("/a")) {
+  console.log(event.text, readlinkSync(`/proc/${node.pid}/exe`));
+}
 """
 
 # A package whose program needs libtinfo, which weir does not use.
@@ -46,7 +65,8 @@ dpkg-deb -Znone --build $1 .
 
 
 def make_bare_root(root):
-    for path in filter(GLIBC.search, call("dpkg-query", "--listfiles", "libc6").splitlines()):
+    listed = call("dpkg-query", "--listfiles", "libc6", "libgcc-s1", "libstdc++6")
+    for path in filter(RUNTIMES.search, listed.splitlines()):
         os.makedirs(root + os.path.dirname(path), exist_ok=True)
         shutil.copy(path, root + path)
     for name in ("proc", "dev", "etc"):
@@ -75,15 +95,87 @@ def check_spdx(path, top):
         if "supplier" in part:
             only_file(top, f"share/doc/{name}/copyright")
             unlisted -= set(map(os.path.basename, call("dpkg-query", "--listfiles", name).split()))
-    expect_equal(unlisted, set(), "libraries that are not listed")
+    expect_equal(unlisted, {"libfyaml.so.0"}, "libraries that are not Debian's")
+    [fyaml] = (part for part in parts if part["name"] == "libfyaml")
+    version = tuple(map(int, fyaml["versionInfo"].split(".")))
+    expect(version >= (0, 9, 1) and "GPL" not in fyaml["licenseDeclared"], "libfyaml", fyaml)
+    only_file(top, "share/doc/libfyaml/copyright")
+
+
+def check_libraries(top, wheel):
+    files = glob.glob(top + "/bin/*") + glob.glob(top + "/lib/weir/*")
+    expect_equal(list(filter(NOT_BUNDLED.search, files)), [], "libraries that the system has")
+    needed = max(map(int, re.findall(r"GLIBC_2\.(\d+)", call("objdump", "-p", *files))))
+    promised = int(re.search(r"-py3-none-manylinux_2_(\d+)_", wheel)[1])
+    expect(needed <= promised, f"the programs need glibc 2.{needed}", wheel)
+    # The programs are compiled and otherwise tested with Debian's libfyaml.
+    os.mkdir(top + "/fyaml")
+    shutil.copy(top + "/lib/weir/libfyaml.so.0", top + "/fyaml")
+    for name in ("config", "config_errors", "config_example"):
+        program = os.path.join(BUILD, "tests/unit/test_server_config_" + name)
+        call("env", f"LD_LIBRARY_PATH={top}/fyaml", program)
+
+
+def check_installed(place, commands, *script):
+    """The client runs the server of weir-bin, although PATH has another."""
+    decoy = os.path.join(place, "decoy")
+    os.mkdir(decoy)
+    os.symlink("/bin/false", os.path.join(decoy, "weir-server"))
+    env = {**ENVIRONMENT, "PATH": f"{decoy}:{os.environ['PATH']}"}
+    event, server = call(*script, env=env, cwd=place).strip().split(" ", 1)
+    expect(event == "apple" and server.startswith(os.path.realpath(place)), "the node", server)
+    top = os.path.dirname(os.path.dirname(server))
+    for notice in ("weir", "libfyaml", "libssl3"):
+        only_file(top, f"share/doc/{notice}/copyright")
+    for name in ("weir", "weir-server"):
+        said = call(os.path.join(commands, name), "--version")
+        expect(said.startswith(name + " "), "the command", said)
+    return top
+
+
+def check_wheel(release, place, tarball):
+    call("/usr/bin/python3", "-m", "venv", "--without-pip", place)
+    python = os.path.join(place, "bin", "python")
+    pip = ("/usr/bin/python3", "-m", "pip", "--python", python)
+    call(*pip, "install", "--no-index", "--no-compile", *glob.glob(release + "/*.whl"))
+    top = check_installed(place, place + "/bin", python, "-c", PYTHON_SCRIPT)
+    for name in ("bin", "lib"):
+        call("diff", "--recursive", f"{tarball}/{name}", f"{top}/{name}")
+    # The entry point passes on its arguments, and leaves no signal ignored.
+    shutil.copy("/bin/grep", top + "/bin/weir")
+    ignored = ("SigIgn", "/proc/self/status")
+    expect_equal(call(place + "/bin/weir", *ignored), call("grep", *ignored), "ignored signals")
+
+
+def check_npm_package(release, place, tarball):
+    os.mkdir(place)
+    options = ("--offline", "--no-audit", "--ignore-scripts", "--cache", place + "/cache")
+    call("npm", "install", *options, "--prefix", place, *glob.glob(release + "/*.tgz"))
+    script = ("node", "--input-type=module", "-e", JAVASCRIPT_SCRIPT)
+    top = check_installed(place, place + "/node_modules/.bin", *script)
+    for name in ("bin", "lib"):
+        call("diff", "--recursive", f"{tarball}/{name}", f"{top}/{name}")
+
+
+def make_libfyaml(folder, version):
+    """A library that only reports its version."""
+    prefix = os.path.join(folder, "libfyaml-" + version)
+    os.makedirs(prefix + "/lib")
+    with open(prefix + "/version.c", "w", encoding="ascii") as file:
+        file.write(f'const char *fy_library_version(void) {{ return "{version}"; }}')
+    call("cc", "-shared", "-fPIC", "-o", "lib/libfyaml.so.0", "version.c", cwd=prefix)
+    call("touch", "LICENSE", cwd=prefix)
+    return prefix
 
 
 @slow_test
-def a_release_is_reproducible_and_its_tarball_needs_only_glibc(folder):
+def a_release_is_reproducible_and_its_programs_run_once_installed(folder):
     if os.getuid() != 0 or not all(map(shutil.which, ("dh", "ip", "npm", "patchelf", "unshare"))):
         raise Skip("needs root, debhelper, ip, npm, patchelf and unshare")
     if not os.path.exists(os.path.join(ROOT, ".git")):
         raise Skip("needs a clone of the repository")
+    if not shutil.which("micromamba"):
+        raise Skip("micromamba is not installed, so there is no libfyaml")
     packages = make_packages(folder)
     first, second = os.path.join(folder, "first"), os.path.join(folder, "deeper", "second")
     call(RELEASE, "--packages", packages, first)
@@ -108,10 +200,13 @@ def a_release_is_reproducible_and_its_tarball_needs_only_glibc(folder):
     expect("apple" in output.splitlines(), "the event was not read", output)
 
     check_spdx(only_file(first, "*.spdx.json"), top)
+    check_libraries(top, only_file(first, "weir_bin-*.whl"))
+    check_wheel(first, os.path.join(folder, "with pip"), top)
+    check_npm_package(first, os.path.join(folder, "with npm"), top)
 
 
 @slow_test
-def a_library_without_a_known_licence_is_refused(folder):
+def an_old_libfyaml_and_a_library_without_a_known_licence_are_refused(folder):
     if not all(map(shutil.which, ("dh", "npm", "patchelf"))):
         raise Skip("needs debhelper, npm and patchelf")
     if not os.path.exists(os.path.join(ROOT, ".git")):
@@ -119,8 +214,15 @@ def a_library_without_a_known_licence_is_refused(folder):
     for name in ("weir", "weir-server"):
         call("sh", "-euc", PACKAGE_OF_BASH, "sh", name, LIST_CONTENTS, cwd=folder)
     output = os.path.join(folder, "release")
+    release = [RELEASE, "--packages", folder, output, "--libfyaml"]
+    unknown = "libtinfo6/copyright, and add the licence"
     for command, remedy in (
-        ([RELEASE, "--packages", folder, output], "libtinfo6/copyright, and add the licence"),
+        ([*release, make_libfyaml(folder, "0.9.1")], unknown),
+        ([*release, make_libfyaml(folder, "0.10.0-rc1")], unknown),
+        ([*release, make_libfyaml(folder, "0.9")], "has libfyaml 0.9, and versions before 0.9.1"),
+        ([*release, make_libfyaml(folder, "0.7.12")], "get a later one"),
+        ([*release, make_libfyaml(folder, "UNKNOWN")], "get a later one"),
+        ([*release, folder], "libfyaml.so.0 is missing"),
         ([LIST_CONTENTS, "1.0", "new", "", "2.0"], "new has no licence: add"),
     ):
         ended = subprocess.run(command, capture_output=True, text=True, check=False)
