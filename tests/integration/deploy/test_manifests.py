@@ -105,8 +105,8 @@ class Deployment:
         self.processes = {}
         self.events = []
 
-    def start(self, host):
-        machine, container = self.machines[host], self.containers[host]
+    def start(self, host, container=None):
+        machine, container = self.machines[host], container or self.containers[host]
         for path, text in container.files.items():
             machine.write(os.path.relpath(path, "/etc"), text)
             os.chmod(machine.folder + path, 0o400)
@@ -209,6 +209,49 @@ def survive_bad_days(folder, containers, token, ready_path):
 @slow_test
 def pods_survive_new_addresses_a_rolling_restart_and_a_lost_volume(folder):
     survive_bad_days(folder, *pods(folder))
+
+
+def restore_job(backup: str) -> Container:
+    """The job of restore.yaml, with a directory in place of its bucket."""
+    claim, job = yaml.safe_load_all(read(ROOT, "deploy", "kubernetes", "restore.yaml"))
+    stateful_set = kubernetes_objects()["StatefulSet", "weir"]
+    [template], node = stateful_set["volumeClaimTemplates"], stateful_set["template"]["spec"]
+    name = template["metadata"]["name"] + "-weir-0"
+    labels = stateful_set["selector"]["matchLabels"]
+    expect_equal(claim["metadata"], {"name": name, "labels": labels}, "name of the claim")
+    expect_equal(claim["spec"], template["spec"], "the claim")
+    pod = job["spec"]["template"]["spec"]
+    [container], [volume] = pod["containers"], pod["volumes"]
+    expect_equal(volume["persistentVolumeClaim"], {"claimName": name}, "volume of the job")
+    expect_equal(container["volumeMounts"], node["containers"][0]["volumeMounts"][:1], "mounts")
+    expect_equal(pod["securityContext"], node["securityContext"], "user of the job")
+    return Container([re.sub("^s3:.*", backup, word) for word in container["command"]], {}, {})
+
+
+@slow_test
+def pods_return_from_a_backup_after_all_volumes_are_lost(folder: str) -> None:
+    containers, token, ready_path = pods(folder)
+    with Network(folder, list(containers)) as machines:
+        deployment = Deployment(machines, containers, token, ready_path)
+        first, *others = hosts = list(machines)
+        for host in hosts:
+            deployment.start(host)
+        deployment.expect_whole()
+        backup = os.path.join(folder, "backup")
+        wait_until(lambda: deployment.weir(first, f"backup {backup}") is not None, "backup", 60)
+        for host in hosts:
+            deployment.processes[host].kill()
+            shutil.rmtree(deployment.volume(host))
+
+        deployment.start(first, restore_job(backup))
+        expect_equal(deployment.processes[first].wait(PATIENCE), 0, "exit status of the job")
+        # The empty nodes meet first, and must not found a cluster of their own.
+        for host in others:
+            deployment.start(host)
+        for host in others:
+            wait_until(lambda: deployment.http_status(host, "/livez") == "200", "start", PATIENCE)
+        deployment.start(first)
+        deployment.expect_whole()
 
 
 @slow_test
