@@ -381,3 +381,22 @@ uint64_t token_table_expiry_ms(const struct token_table *table)
     const struct token_node *root = table->roots[TOKENS_BY_ID];
     return root ? root->expires_ms : UINT64_MAX;
 }
+
+static void visit_node(const struct token_node *node, unsigned depth,
+                       void (*visit)(void *context, const struct access_token *token),
+                       void *context)
+{
+    for (uint32_t i = 0; node && i < node->count; i++) {
+        if (depth == LEAF_DEPTH) {
+            visit(context, node->items[i].token);
+        } else {
+            visit_node(node->items[i].child, depth + 1, visit, context);
+        }
+    }
+}
+
+void token_table_each(const struct token_table *table,
+                      void (*visit)(void *context, const struct access_token *token), void *context)
+{
+    visit_node(table->roots[TOKENS_BY_ID], 0, visit, context);
+}

@@ -43,3 +43,8 @@ const struct access_token *token_table_find_maker(const struct token_table *tabl
 
 // Returns when the first token expires, or UINT64_MAX.
 uint64_t token_table_expiry_ms(const struct token_table *table);
+
+// Calls `visit` for each token, in no particular order.
+void token_table_each(const struct token_table *table,
+                      void (*visit)(void *context, const struct access_token *token),
+                      void *context);
