@@ -23,3 +23,10 @@ enum { RIGHTS_TEXT_BYTES_MAX = 2 * NAMESPACE_BYTES_MAX };
 // Writes the text that rights_draft_add turns into this checked entry, and returns it. `out` needs
 // room for twice the entry's length.
 struct bytes rights_entry_text(const struct filter_entry *entry, uint8_t *out);
+
+enum { RIGHTS_SUMMARY_SIZE = 1024 };
+
+// Lists the rights that `except` does not cover, as in "monitor, consume /orders/**". `except` may
+// be NULL. A list that does not fit ends as in "and 3 more". Both rights must be checked.
+void rights_summarize(const struct rights *rights, const struct rights *except,
+                      char out[RIGHTS_SUMMARY_SIZE]);

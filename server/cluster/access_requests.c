@@ -13,7 +13,7 @@
 #include "proto/base/message.h"
 #include "proto/model/derived_token.h"
 #include "proto/model/event.h"
-#include "proto/model/rights.h"
+#include "proto/model/rights_text.h"
 #include "replication/fitness.h"
 #include "server/cluster/cluster_state.h"
 
@@ -33,6 +33,7 @@ struct access_change {
     struct append_run run;
     struct event_id last; // of its events, once they are durable; none: they are in the store
     struct timer timer;   // then it is answered, even if members do not know it
+    char dropped[RIGHTS_SUMMARY_SIZE]; // the rights that the token loses
 };
 
 // --- Answers -----------------------------------------------------------------------------------
@@ -251,6 +252,19 @@ static int add_end(struct access_change *change, const struct uuid *about)
     return add_event(change, &(struct access_event){.kind = ACCESS_ENDED, .about = *about});
 }
 
+// A change replaces all rights, which is easy to overlook.
+static void note_dropped(struct access_change *change, const struct access_event *token)
+{
+    struct bytes before = access_event_rights(token);
+    struct bytes after = change->call->request.access.rights;
+    struct rights had;
+    struct rights has;
+    if (change->dropped[0] == '\0' && rights_decode(&before, &had) == 0 &&
+        rights_decode(&after, &has) == 0) {
+        rights_summarize(&had, &has, change->dropped);
+    }
+}
+
 // Adds a token as the request changes it. `key` may be NULL.
 static int add_token(struct access_change *change, struct access_event event, const uint8_t *key)
 {
@@ -335,6 +349,7 @@ static int add_events(struct access_change *change)
     while (err == 0 && change->events_count < EVENTS_MAX &&
            next_named(change->cluster, request, &next, &event)) {
         if (request->which == ACCESS_CHANGE) {
+            note_dropped(change, &event);
             err = add_token(change, event, access_event_key(&event));
         } else {
             err = add_end(change, &event.about);
@@ -369,6 +384,10 @@ static void change_done(struct access_change *change)
     const struct request_access *request = &call->request.access;
     say_more(&call->details, "%s%.*s", done[request->which], (int)request->name.length,
              (const char *)request->name.data);
+    if (change->dropped[0] != '\0') {
+        say_more(&call->details, "; it no longer has: ");
+        (void)!buffer_append(&call->details, bytes_of_text(change->dropped));
+    }
     call->reply.access.has_unreached = !say_who_knows(
         change->cluster, change->last, request->which == ACCESS_REMOVE, &call->details);
     answer_call(change->cluster, call);

@@ -52,6 +52,7 @@ unit_tests += {
       'removal',
       'resume_cursor',
       'rights',
+      'rights_text',
       'slice',
       'subscription_event',
       'subscription_fold',
