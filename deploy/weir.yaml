@@ -120,6 +120,10 @@ advertise: ''
 # [WEIR_CLUSTER_SECRET_FILE]
 cluster_secret_file: ''
 
+# A second secret that this node accepts while the secret is being changed; see docs/access.md.
+# [WEIR_CLUSTER_SECRET_OTHER_FILE]
+cluster_secret_other_file: ''
+
 # auto: connections to nodes that cannot encrypt (version 0.1.0) are plain text. required: they are
 # refused. [WEIR_CLUSTER_TLS]
 cluster_tls: auto

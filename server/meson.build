@@ -11,6 +11,7 @@ config_library = static_library(
     'config/config_file.c',
     'config/config_flags.c',
     'config/config_print.c',
+    'config/config_settings.c',
     'config/config_time.c',
     'config/disk_budget.c',
     'config/memory_budget.c',

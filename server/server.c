@@ -47,6 +47,13 @@ static_assert(CONFIG_ACCEPTS_PLAIN == (int)NET_ACCEPTS_PLAIN, "listen means the 
 static_assert(CONFIG_HTTP_NAMES_MAX == (int)HTTP_NAMES_MAX, "every configured name fits");
 static_assert(CONFIG_LOG_PART_BYTES_MAX == (int)LOGGER_PART_BYTES_MAX, "and so does its name");
 
+struct secrets {
+    uint8_t own[CONFIG_SECRET_BYTES_MAX];
+    size_t own_length;
+    uint8_t other[CONFIG_SECRET_BYTES_MAX];
+    size_t other_length;
+};
+
 struct server {
     const struct config *config;
     const struct machine *machine;
@@ -74,9 +81,19 @@ struct server {
     struct replica_address advertise;
     struct replica_address peers[PEER_ADDRESSES_MAX];
     uint32_t peers_count;
-    uint8_t secret[CONFIG_SECRET_BYTES_MAX]; // kept out of swap, wiped at the end
-    size_t secret_length;
+    struct secrets secrets; // kept out of swap, wiped at the end
 };
+
+static int read_secrets(const struct config *config, struct secrets *out, struct reason *reason)
+{
+    int err =
+        config_read_secret(config, CONFIG_CLUSTER_SECRET_FILE, out->own, &out->own_length, reason);
+    if (err != 0) {
+        return err;
+    }
+    return config_read_secret(config, CONFIG_CLUSTER_SECRET_OTHER_FILE, out->other,
+                              &out->other_length, reason);
+}
 
 int server_check_files(const struct config *config, struct reason *reason)
 {
@@ -93,10 +110,9 @@ int server_check_files(const struct config *config, struct reason *reason)
     if (config_has_admin_token(config) && admin_token_read(config, hash, reason) != 0) {
         return ERR_INVALID;
     }
-    uint8_t secret[CONFIG_SECRET_BYTES_MAX];
-    size_t length;
-    int err = config_read_secret(config, secret, &length, reason);
-    explicit_bzero(secret, sizeof secret);
+    struct secrets secrets;
+    int err = read_secrets(config, &secrets, reason);
+    explicit_bzero(&secrets, sizeof secrets);
     return err;
 }
 
@@ -378,7 +394,8 @@ static int open_cluster(struct server *server, struct reason *reason)
         .advertise = server->advertise,
         .peers = server->peers,
         .peers_count = server->peers_count,
-        .secret = bytes_of(server->secret, server->secret_length),
+        .secret = bytes_of(server->secrets.own, server->secrets.own_length),
+        .other_secret = bytes_of(server->secrets.other, server->secrets.other_length),
         .must_encrypt = config->cluster_tls != 0,
         .save_identity = node_storage_save,
         .own_directory = node_storage_own,
@@ -447,8 +464,8 @@ static int open_parts(struct server *server, struct reason *reason)
         return reason_set(reason, ERR_IO, TEXT_NO_RANDOM);
     }
     // Not being allowed to lock it only means that it may be swapped.
-    (void)mlock(server->secret, sizeof server->secret);
-    int err = config_read_secret(server->config, server->secret, &server->secret_length, reason);
+    (void)mlock(&server->secrets, sizeof server->secrets);
+    int err = read_secrets(server->config, &server->secrets, reason);
     if (err == 0) {
         err = lock_directory(server, reason);
     }
@@ -456,7 +473,7 @@ static int open_parts(struct server *server, struct reason *reason)
         err = tls_context_new(server->config->tls_certificate_file, server->config->tls_key_file,
                               &server->tls, reason);
     }
-    if (err == 0 && server->secret_length > 0) {
+    if (err == 0 && server->secrets.own_length > 0) {
         err = tls_context_new(NULL, NULL, &server->tls_links, reason);
     }
     if (err == 0) {
@@ -615,8 +632,8 @@ int server_close(struct server *server, struct reason *reason)
     if (server->has_started) {
         logger_write(server->logger, LOG_INFO, "server", "stopped");
     }
-    explicit_bzero(server->secret, sizeof server->secret);
-    (void)munlock(server->secret, sizeof server->secret);
+    explicit_bzero(&server->secrets, sizeof server->secrets);
+    (void)munlock(&server->secrets, sizeof server->secrets);
     free(server);
     return err;
 }

@@ -410,14 +410,13 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     cluster->actions = malloc(sizeof *cluster->actions);
     if (!cluster->actions || cluster_make_leader(cluster) ||
         router_new(service, cluster->leader, &cluster->router) ||
-        buffer_append(&cluster->secret, config->secret)) {
+        cluster_keep_secrets(cluster, config)) {
         router_free(cluster->router);
         leader_free(cluster->leader);
         free(cluster->actions);
         free(cluster);
         return NULL;
     }
-    cluster->config.secret = buffer_bytes(&cluster->secret);
     return cluster;
 }
 
@@ -543,10 +542,7 @@ void cluster_free(struct service *service)
     buffer_deinit(&cluster->alarms);
     buffer_deinit(&cluster->health.alarms);
     replica_free(cluster->replica);
-    if (cluster->secret.data) {
-        explicit_bzero(cluster->secret.data, cluster->secret.capacity);
-    }
-    buffer_deinit(&cluster->secret);
+    cluster_wipe_secrets(cluster);
     free(cluster->actions);
     free(cluster);
     service->cluster = NULL;

@@ -34,8 +34,9 @@ struct cluster_config {
     struct replica_address advertise;
     const struct replica_address *peers;
     uint32_t peers_count;
-    struct bytes secret; // empty: none; then peers must be on this machine
-    bool must_encrypt;   // links in plain text are refused
+    struct bytes secret;       // empty: none; then peers must be on this machine
+    struct bytes other_secret; // also accepted from peers that dial this node; may be empty
+    bool must_encrypt;         // links in plain text are refused
     // Writes the identity file and syncs it; blocks for a moment, which only happens when a node
     // becomes a member or is rescued. Called in the first loop.
     int (*save_identity)(void *context, const struct identity *identity);

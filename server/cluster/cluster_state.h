@@ -173,7 +173,7 @@ struct cluster {
     uint64_t caught_up_counter; // the log's highest when a new node had fetched all events, or 0
     struct former_seals former_seals;
     struct instant majority_until; // see cluster_publish_majority
-    struct cluster_config config;  // `secret` points to the copy below, peers to nowhere
+    struct cluster_config config;  // the secrets point into `secret`, peers to nowhere
     struct buffer secret;
     struct replica *replica;
     struct instant due;              // of the replica, since its last step

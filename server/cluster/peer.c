@@ -254,7 +254,7 @@ static void send_proof(struct peer *peer)
     }
     uint8_t mac[HMAC_LENGTH];
     struct peer_message message = {.kind = PEER_PROOF};
-    if (peer_make_proof(peer, is_dialer(peer), mac, &message.proof.mac)) {
+    if (peer_make_proof(peer, mac, &message.proof.mac)) {
         peer_end(peer, 0, "out of memory");
         return;
     }
@@ -362,19 +362,17 @@ static void follow_format(struct peer *peer, bool brings_chunks)
 // The last step of the greeting, on both sides: now the replica learns of the link.
 static void take_proof(struct peer *peer, const struct peer_proof *proof)
 {
-    uint8_t mac[HMAC_LENGTH];
-    struct bytes expected;
     if (peer->own_hello.length == 0) {
         refuse(peer, REFUSAL_PROTOCOL, "unexpected proof");
         return;
     }
-    if (peer_make_proof(peer, !is_dialer(peer), mac, &expected)) {
-        peer_end(peer, 0, "out of memory");
+    int err = peer_check_proof(peer, proof->mac);
+    if (err == ERR_DENIED) {
+        refuse(peer, REFUSAL_SECRET, peer->binding_length > 0 ? OTHER_BINDING : OTHER_SECRET);
         return;
     }
-    if (proof->mac.length != expected.length ||
-        (expected.length > 0 && !hmac_equal(mac, proof->mac.data))) {
-        refuse(peer, REFUSAL_SECRET, peer->binding_length > 0 ? OTHER_BINDING : OTHER_SECRET);
+    if (err) {
+        peer_end(peer, 0, "out of memory");
         return;
     }
     struct reason why_not; // after the proof, because only then does a listening node log the text

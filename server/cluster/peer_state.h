@@ -137,6 +137,7 @@ struct peer {
     uint64_t access_events_told; // cluster_access.events_taken at the own hello, or its repeat
     struct peer_parcel *hello;   // the other side's
     uint8_t binding[32];         // of an encrypted link
+    bool has_other_secret;       // the dialer has proved that it knows cluster_secret_other_file
     size_t binding_length;       // 0: it is plain
 
     struct peer_parcel *access_to_tell; // a HEARTBEAT that waits for `access_due`; NULL: none
@@ -233,9 +234,19 @@ void peer_clear_queue(struct peer *peer);
 
 // --- peer_proof.c ------------------------------------------------------------------------------
 
-// Over both hellos, and what the link is bound to; empty without a secret. ERR_MEMORY.
-int peer_make_proof(const struct peer *peer, bool by_dialer, uint8_t mac[HMAC_LENGTH],
+struct cluster_config;
+
+// Copies the configuration's secrets into the cluster, until they are wiped. ERR_MEMORY.
+int cluster_keep_secrets(struct cluster *cluster, const struct cluster_config *config) MUST_CHECK;
+void cluster_wipe_secrets(struct cluster *cluster);
+
+// Makes this side's proof, over both hellos and the link's binding. It is empty without a secret.
+// ERR_MEMORY.
+int peer_make_proof(const struct peer *peer, uint8_t mac[HMAC_LENGTH],
                     struct bytes *proof_out) MUST_CHECK;
+
+// Checks the other side's proof. ERR_DENIED if it is wrong; ERR_MEMORY.
+int peer_check_proof(struct peer *peer, struct bytes proof) MUST_CHECK;
 
 // --- peer_in.c ---------------------------------------------------------------------------------
 

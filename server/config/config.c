@@ -12,321 +12,13 @@
 #include <string.h>
 #include <strings.h>
 
-#include "proto/base/cluster_timeout.h"
 #include "proto/base/message.h"
+#include "server/config/config_settings.h"
 #include "server/config/memory_budget.h"
-
-enum kind {
-    KIND_TEXT,
-    KIND_NUMBER,
-    KIND_TIME, // written with a unit, kept in milliseconds
-    KIND_CHOICE,
-    KIND_ADDRESS,
-    KIND_LIST,
-    KIND_LOG_PARTS,
-};
-
-struct setting {
-    const char *name;
-    const char *environment;
-    const char *flag;
-    const char *initial; // NULL: a list that starts empty
-    const char *const *choices;
-    uint64_t min; // of a number; of a text: bytes
-    uint64_t max; // likewise; of a list: elements
-    size_t offset;
-    size_t count_offset; // of a list
-    enum kind kind;
-    bool may_be_auto;
-};
-
-static const char *const LEVELS[] = {"error", "warning", "info", "debug", "trace", NULL};
-static const char *const COMPRESSIONS[] = {"none", "lz4", NULL};
-static const char *const LINKS[] = {"auto", "required", NULL};
-static const char *const OPENNESS[] = {"local", "open", "off", NULL};
-static const char *const READS[] = {"local", "linearizable", NULL};
-static const char *const TRUTHS[] = {"false", "true", "no", "yes", "off", "on", "0", "1", NULL};
-
-#define AT(member) .offset = offsetof(struct config, member)
-#define AT_COUNT(member) .count_offset = offsetof(struct config, member)
-
-static const struct setting SETTINGS[CONFIG_KEYS] = {
-    [CONFIG_DATA_DIR] = {.name = "data_dir",
-                         .environment = "WEIR_DATA_DIR",
-                         .flag = "-d, --data-dir",
-                         .kind = KIND_TEXT,
-                         .initial = "./weir-data",
-                         .min = 1,
-                         .max = CONFIG_PATH_BYTES_MAX,
-                         AT(data_dir)},
-    [CONFIG_CLUSTER_NAME] = {.name = "cluster_name",
-                             .environment = "WEIR_CLUSTER_NAME",
-                             .flag = "--cluster-name",
-                             .kind = KIND_TEXT,
-                             .initial = CLUSTER_NAME_DEFAULT,
-                             .min = 1,
-                             .max = NAME_BYTES_MAX,
-                             AT(cluster_name)},
-    [CONFIG_ACTOR_ID] = {.name = "actor_id",
-                         .environment = "WEIR_ACTOR_ID",
-                         .flag = "-A, --actor-id",
-                         .kind = KIND_NUMBER,
-                         .initial = "auto",
-                         .may_be_auto = true,
-                         .min = 1,
-                         .max = ACTORS_MAX,
-                         AT(actor_id)},
-    [CONFIG_LISTEN] = {.name = "listen",
-                       .environment = "WEIR_LISTEN",
-                       .flag = "--listen",
-                       .kind = KIND_LIST,
-                       .initial = "127.0.0.1",
-                       .max = CONFIG_LISTEN_MAX,
-                       AT(listen),
-                       AT_COUNT(listen_count)},
-    [CONFIG_PORT] = {.name = "port",
-                     .environment = "WEIR_PORT",
-                     .flag = "-p, --port",
-                     .kind = KIND_NUMBER,
-                     .initial = "3000",
-                     .max = 65535,
-                     AT(port)},
-    [CONFIG_SOCKET] = {.name = "socket",
-                       .environment = "WEIR_SOCKET",
-                       .flag = "--socket",
-                       .kind = KIND_TEXT,
-                       .initial = "",
-                       .max = CONFIG_SOCKET_BYTES_MAX,
-                       AT(socket)},
-    [CONFIG_SOCKET_ADMIN] = {.name = "socket_admin",
-                             .environment = "WEIR_SOCKET_ADMIN",
-                             .kind = KIND_CHOICE,
-                             .choices = TRUTHS,
-                             .initial = "true",
-                             AT(socket_admin)},
-    [CONFIG_ADMIN_TOKEN_FILE] = {.name = "admin_token_file",
-                                 .environment = "WEIR_ADMIN_TOKEN_FILE",
-                                 .kind = KIND_TEXT,
-                                 .initial = "",
-                                 .max = CONFIG_PATH_BYTES_MAX,
-                                 AT(admin_token_file)},
-    [CONFIG_OWN_ADDRESS_IS_LOCAL] = {.name = "own_address_is_local",
-                                     .environment = "WEIR_OWN_ADDRESS_IS_LOCAL",
-                                     .kind = KIND_CHOICE,
-                                     .choices = TRUTHS,
-                                     .initial = "true",
-                                     AT(own_address_is_local)},
-    [CONFIG_TLS_CERTIFICATE_FILE] = {.name = "tls_certificate_file",
-                                     .environment = "WEIR_TLS_CERTIFICATE_FILE",
-                                     .flag = "--tls-certificate",
-                                     .kind = KIND_TEXT,
-                                     .initial = "",
-                                     .max = CONFIG_PATH_BYTES_MAX,
-                                     AT(tls_certificate_file)},
-    [CONFIG_TLS_KEY_FILE] = {.name = "tls_key_file",
-                             .environment = "WEIR_TLS_KEY_FILE",
-                             .flag = "--tls-key",
-                             .kind = KIND_TEXT,
-                             .initial = "",
-                             .max = CONFIG_PATH_BYTES_MAX,
-                             AT(tls_key_file)},
-    [CONFIG_CONNECTIONS_MAX] = {.name = "connections_max",
-                                .environment = "WEIR_CONNECTIONS_MAX",
-                                .kind = KIND_NUMBER,
-                                .initial = "auto",
-                                .may_be_auto = true,
-                                .min = 1,
-                                .max = 1000000,
-                                AT(connections_max)},
-    [CONFIG_HTTP] = {.name = "http",
-                     .environment = "WEIR_HTTP",
-                     .kind = KIND_CHOICE,
-                     .choices = OPENNESS,
-                     .initial = "local",
-                     AT(http)},
-    [CONFIG_HTTP_ORIGINS] = {.name = "http_origins",
-                             .environment = "WEIR_HTTP_ORIGINS",
-                             .kind = KIND_LIST,
-                             .max = CONFIG_HTTP_NAMES_MAX,
-                             AT(http_origins),
-                             AT_COUNT(http_origins_count)},
-    [CONFIG_HTTP_NAMES] = {.name = "http_names",
-                           .environment = "WEIR_HTTP_NAMES",
-                           .kind = KIND_LIST,
-                           .max = CONFIG_HTTP_NAMES_MAX,
-                           AT(http_names),
-                           AT_COUNT(http_names_count)},
-    [CONFIG_REDIS] = {.name = "redis",
-                      .environment = "WEIR_REDIS",
-                      .kind = KIND_CHOICE,
-                      .choices = OPENNESS,
-                      .initial = "local",
-                      AT(redis)},
-    [CONFIG_REDIS_READS] = {.name = "redis_reads",
-                            .environment = "WEIR_REDIS_READS",
-                            .kind = KIND_CHOICE,
-                            .choices = READS,
-                            .initial = "local",
-                            AT(redis_reads)},
-    [CONFIG_PEERS] = {.name = "peers",
-                      .environment = "WEIR_PEERS",
-                      .flag = "--peer-addr",
-                      .kind = KIND_LIST,
-                      .max = PEER_ADDRESSES_MAX,
-                      AT(peers),
-                      AT_COUNT(peers_count)},
-    [CONFIG_ADVERTISE] = {.name = "advertise",
-                          .environment = "WEIR_ADVERTISE",
-                          .flag = "--advertise",
-                          .kind = KIND_ADDRESS,
-                          .initial = "",
-                          AT(advertise)},
-    [CONFIG_CLUSTER_SECRET_FILE] = {.name = "cluster_secret_file",
-                                    .environment = "WEIR_CLUSTER_SECRET_FILE",
-                                    .kind = KIND_TEXT,
-                                    .initial = "",
-                                    .max = CONFIG_PATH_BYTES_MAX,
-                                    AT(cluster_secret_file)},
-    [CONFIG_CLUSTER_TLS] = {.name = "cluster_tls",
-                            .environment = "WEIR_CLUSTER_TLS",
-                            .kind = KIND_CHOICE,
-                            .choices = LINKS,
-                            .initial = "auto",
-                            AT(cluster_tls)},
-    [CONFIG_BOOTSTRAP] = {.name = "bootstrap",
-                          .environment = "WEIR_BOOTSTRAP",
-                          .flag = "--bootstrap",
-                          .kind = KIND_CHOICE,
-                          .choices = TRUTHS,
-                          .initial = "false",
-                          AT(bootstrap)},
-    [CONFIG_CLUSTER_TIMEOUT] = {.name = "cluster_timeout",
-                                .environment = "WEIR_CLUSTER_TIMEOUT",
-                                .flag = "--cluster-timeout",
-                                .kind = KIND_TIME,
-                                .initial = "2s",
-                                .min = CLUSTER_TIMEOUT_MS_DEFAULT,
-                                .max = CLUSTER_TIMEOUT_MS_MAX,
-                                AT(cluster_timeout_ms)},
-    [CONFIG_FOLLOWER_TIMEOUT] = {.name = "follower_timeout",
-                                 .environment = "WEIR_FOLLOWER_TIMEOUT",
-                                 .flag = "--follower-timeout",
-                                 .kind = KIND_TIME,
-                                 .initial = "60s",
-                                 .min = 1000,
-                                 .max = 3600000,
-                                 AT(follower_timeout_ms)},
-    [CONFIG_START_WAIT_MS] = {.name = "start_wait_ms",
-                              .environment = "WEIR_START_WAIT_MS",
-                              .flag = "--start-wait",
-                              .kind = KIND_NUMBER,
-                              .initial = "5000",
-                              .max = 3600000,
-                              AT(start_wait_ms)},
-    [CONFIG_STOP_DELAY_MS] = {.name = "stop_delay_ms",
-                              .environment = "WEIR_STOP_DELAY_MS",
-                              .flag = "--stop-delay",
-                              .kind = KIND_NUMBER,
-                              .initial = "0",
-                              .max = 600000,
-                              AT(stop_delay_ms)},
-    [CONFIG_LIFECYCLE_EVENTS] = {.name = "lifecycle_events",
-                                 .environment = "WEIR_LIFECYCLE_EVENTS",
-                                 .kind = KIND_TEXT,
-                                 .initial = "",
-                                 .max = NAMESPACE_BYTES_MAX,
-                                 AT(lifecycle_events)},
-    [CONFIG_MAX_MEMORY_MB] = {.name = "max_memory_mb",
-                              .environment = "WEIR_MAX_MEMORY_MB",
-                              .flag = "-M, --max-memory",
-                              .kind = KIND_NUMBER,
-                              .initial = "auto",
-                              .may_be_auto = true,
-                              .min = 1,
-                              .max = 16777216,
-                              AT(max_memory_mb)},
-    [CONFIG_RECENT_CACHE_MB] = {.name = "recent_cache_mb",
-                                .environment = "WEIR_RECENT_CACHE_MB",
-                                .kind = KIND_NUMBER,
-                                .initial = "auto",
-                                .may_be_auto = true,
-                                .min = 1,
-                                .max = 16777216,
-                                AT(recent_cache_mb)},
-    [CONFIG_IO_THREADS] = {.name = "io_threads",
-                           .environment = "WEIR_IO_THREADS",
-                           .flag = "--io-threads",
-                           .kind = KIND_NUMBER,
-                           .initial = "auto",
-                           .may_be_auto = true,
-                           .min = 1,
-                           .max = 64,
-                           AT(io_threads)},
-    [CONFIG_READ_THREADS] = {.name = "read_threads",
-                             .environment = "WEIR_READ_THREADS",
-                             .kind = KIND_NUMBER,
-                             .initial = "auto",
-                             .may_be_auto = true,
-                             .min = 1,
-                             .max = 64,
-                             AT(read_threads)},
-    [CONFIG_COMPRESSION] = {.name = "compression",
-                            .environment = "WEIR_COMPRESSION",
-                            .kind = KIND_CHOICE,
-                            .choices = COMPRESSIONS,
-                            .initial = "lz4",
-                            AT(compression)},
-    [CONFIG_MAX_EVENT_BYTES] = {.name = "max_event_bytes",
-                                .environment = "WEIR_MAX_EVENT_BYTES",
-                                .kind = KIND_NUMBER,
-                                .initial = "1048576",
-                                .min = 1,
-                                .max = EVENT_DATA_BYTES_CEILING,
-                                AT(max_event_bytes)},
-    [CONFIG_AFTER_TIMEOUT_MS] = {.name = "after_timeout_ms",
-                                 .environment = "WEIR_AFTER_TIMEOUT_MS",
-                                 .kind = KIND_NUMBER,
-                                 .initial = "1000",
-                                 .max = 3600000,
-                                 AT(after_timeout_ms)},
-    [CONFIG_DISK_RESERVE_MB] = {.name = "disk_reserve_mb",
-                                .environment = "WEIR_DISK_RESERVE_MB",
-                                .kind = KIND_NUMBER,
-                                .initial = "auto",
-                                .may_be_auto = true,
-                                .max = 1073741824,
-                                AT(disk_reserve_mb)},
-    [CONFIG_SCRUB_DAYS] = {.name = "scrub_days",
-                           .environment = "WEIR_SCRUB_DAYS",
-                           .kind = KIND_NUMBER,
-                           .initial = "7",
-                           .max = 3650,
-                           AT(scrub_days)},
-    [CONFIG_LOG_LEVEL] = {.name = "log.level",
-                          .environment = "WEIR_LOG_LEVEL",
-                          .flag = "-L, --log",
-                          .kind = KIND_CHOICE,
-                          .choices = LEVELS,
-                          .initial = "info",
-                          AT(log_level)},
-    [CONFIG_LOG_PARTS] = {.name = "log.parts",
-                          .environment = "WEIR_LOG_PARTS",
-                          .flag = "-L, --log",
-                          .kind = KIND_LOG_PARTS,
-                          AT(log_parts)},
-    [CONFIG_LOG_DEST] = {.name = "log.dest",
-                         .environment = "WEIR_LOG_DEST",
-                         .flag = "-o, --log-dest",
-                         .kind = KIND_TEXT,
-                         .initial = "stderr",
-                         .min = 1,
-                         .max = CONFIG_PATH_BYTES_MAX,
-                         AT(log_dest)},
-};
 
 static void *value_of(const struct config *config, enum config_key key)
 {
-    return (char *)(uintptr_t)config + SETTINGS[key].offset;
+    return (char *)(uintptr_t)config + CONFIG_SETTINGS[key].offset;
 }
 
 static int parse_time(const struct setting *setting, const char *text, uint64_t *ms_out,
@@ -370,7 +62,7 @@ static int parse_choice(const char *name, const char *const *choices, const char
     char list[96] = "";
     for (uint64_t i = 0; choices[i] != NULL; i++) {
         if (strcasecmp(text, choices[i]) == 0) {
-            *number_out = choices == TRUTHS ? i % 2 : i;
+            *number_out = choices == CONFIG_TRUTHS ? i % 2 : i;
             return 0;
         }
         strncat(list, i == 0 ? "" : ", ", sizeof list - strlen(list) - 1);
@@ -412,7 +104,7 @@ static int check_address(const char *text, enum config_key key, struct reason *r
             &why, ERR_INVALID,
             "'%.100s' is not an address to connect to; use host, host:port or [ipv6]:port", text);
     }
-    return err == 0 ? 0 : reason_set(reason, err, "%s: %s", SETTINGS[key].name, why.text);
+    return err == 0 ? 0 : reason_set(reason, err, "%s: %s", CONFIG_SETTINGS[key].name, why.text);
 }
 
 // As browsers send it: "https://shop.example:8443".
@@ -450,7 +142,7 @@ static int check_item(const char *text, enum config_key key, struct reason *reas
 
 static unsigned *count_of(const struct config *config, enum config_key key)
 {
-    return (unsigned *)((char *)(uintptr_t)config + SETTINGS[key].count_offset);
+    return (unsigned *)((char *)(uintptr_t)config + CONFIG_SETTINGS[key].count_offset);
 }
 
 static char *item_of(const struct config *config, enum config_key key, unsigned i)
@@ -473,8 +165,9 @@ static int add_item(struct config *config, enum config_key key, bool is_kept, bo
         return err;
     }
     *count = is_first ? 0 : *count;
-    if (*count == SETTINGS[key].max) {
-        return reason_set(reason, ERR_LIMIT, "%s: more than %u %s", SETTINGS[key].name, *count,
+    if (*count == CONFIG_SETTINGS[key].max) {
+        return reason_set(reason, ERR_LIMIT, "%s: more than %u %s", CONFIG_SETTINGS[key].name,
+                          *count,
                           key == CONFIG_HTTP_ORIGINS ? "origins"
                           : key == CONFIG_HTTP_NAMES ? "names"
                                                      : "addresses");
@@ -496,7 +189,7 @@ static int set_log_part(struct config *config, struct config_source source, cons
                           "log.parts: '%.40s' is not part=level, for example store=debug", text);
     }
     uint64_t level = 0;
-    int err = parse_choice("log.parts", LEVELS, equals + 1, &level, reason);
+    int err = parse_choice("log.parts", CONFIG_LEVELS, equals + 1, &level, reason);
     if (err != 0) {
         return err;
     }
@@ -524,7 +217,7 @@ static int set_log_part(struct config *config, struct config_source source, cons
 int config_set(struct config *config, enum config_key key, struct config_source source,
                const char *text, struct reason *reason)
 {
-    const struct setting *setting = &SETTINGS[key];
+    const struct setting *setting = &CONFIG_SETTINGS[key];
     bool is_kept = source.origin >= config->sources[key].origin;
     bool is_first = source.origin > config->sources[key].origin;
     uint64_t number = 0;
@@ -575,7 +268,7 @@ int config_set(struct config *config, enum config_key key, struct config_source 
 
 void config_clear_list(struct config *config, enum config_key key, struct config_source source)
 {
-    if (SETTINGS[key].kind == KIND_LIST && source.origin >= config->sources[key].origin) {
+    if (CONFIG_SETTINGS[key].kind == KIND_LIST && source.origin >= config->sources[key].origin) {
         *count_of(config, key) = 0;
         config->sources[key] = source;
     }
@@ -586,8 +279,8 @@ void config_init(struct config *config)
     *config = (struct config){0};
     struct config_source source = {.origin = CONFIG_FROM_DEFAULT};
     for (enum config_key key = 0; key < CONFIG_KEYS; key++) {
-        if (SETTINGS[key].initial != NULL) {
-            int err = config_set(config, key, source, SETTINGS[key].initial, NULL);
+        if (CONFIG_SETTINGS[key].initial != NULL) {
+            int err = config_set(config, key, source, CONFIG_SETTINGS[key].initial, NULL);
             assert(err == 0);
         }
     }
@@ -703,33 +396,33 @@ int config_load(struct config *config, int argc, char **argv, char **environment
 
 const char *config_key_name(enum config_key key)
 {
-    return SETTINGS[key].name;
+    return CONFIG_SETTINGS[key].name;
 }
 
 const char *config_key_environment(enum config_key key)
 {
-    return SETTINGS[key].environment;
+    return CONFIG_SETTINGS[key].environment;
 }
 
 const char *config_key_flag(enum config_key key)
 {
-    return SETTINGS[key].flag;
+    return CONFIG_SETTINGS[key].flag;
 }
 
 bool config_key_is_list(enum config_key key)
 {
-    return SETTINGS[key].kind == KIND_LIST || SETTINGS[key].kind == KIND_LOG_PARTS;
+    return CONFIG_SETTINGS[key].kind == KIND_LIST || CONFIG_SETTINGS[key].kind == KIND_LOG_PARTS;
 }
 
 bool config_key_is_number(enum config_key key)
 {
-    return SETTINGS[key].kind == KIND_NUMBER;
+    return CONFIG_SETTINGS[key].kind == KIND_NUMBER;
 }
 
 int config_key_find(const char *name, enum config_key *key_out)
 {
     for (enum config_key key = 0; key < CONFIG_KEYS; key++) {
-        if (strcmp(name, SETTINGS[key].name) == 0) {
+        if (strcmp(name, CONFIG_SETTINGS[key].name) == 0) {
             *key_out = key;
             return 0;
         }
@@ -739,8 +432,8 @@ int config_key_find(const char *name, enum config_key *key_out)
 
 const char *config_level_name(uint64_t level)
 {
-    assert(level < sizeof LEVELS / sizeof LEVELS[0] - 1);
-    return LEVELS[level];
+    assert(level < CONFIG_LEVELS_COUNT);
+    return CONFIG_LEVELS[level];
 }
 
 // An idle consumer costs 4 to 6 KiB, and 14 KiB more with TLS; the rest is for its buffers.
@@ -778,7 +471,7 @@ uint64_t config_number(const struct config *config, enum config_key key,
         // The first thread, which replicates, does no handshakes if there is another one.
         uint64_t least = config->tls_certificate_file[0] != '\0' ? 2 : 1;
         uint64_t spare = machine->cores > least ? machine->cores - 1 : least;
-        return spare < SETTINGS[key].max ? spare : SETTINGS[key].max;
+        return spare < CONFIG_SETTINGS[key].max ? spare : CONFIG_SETTINGS[key].max;
     }
     if (key == CONFIG_READ_THREADS) {
         return machine->cores < 2 ? 2 : machine->cores < 4 ? machine->cores : 4;

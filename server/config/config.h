@@ -48,6 +48,7 @@ enum config_key {
     CONFIG_PEERS,
     CONFIG_ADVERTISE,
     CONFIG_CLUSTER_SECRET_FILE,
+    CONFIG_CLUSTER_SECRET_OTHER_FILE,
     CONFIG_CLUSTER_TLS,
     CONFIG_BOOTSTRAP,
     CONFIG_CLUSTER_TIMEOUT,
@@ -123,10 +124,11 @@ struct config {
     uint64_t redis_reads; // 1: linearizable
     char peers[PEER_ADDRESSES_MAX][CONFIG_ADDRESS_BYTES_MAX + 1];
     unsigned peers_count;
-    char advertise[CONFIG_ADDRESS_BYTES_MAX + 1];        // empty: see config_advertise
-    char cluster_secret_file[CONFIG_PATH_BYTES_MAX + 1]; // empty: none
-    uint64_t cluster_tls;                                // 1: links must be encrypted
-    uint64_t bootstrap;                                  // 0 or 1
+    char advertise[CONFIG_ADDRESS_BYTES_MAX + 1];              // empty: see config_advertise
+    char cluster_secret_file[CONFIG_PATH_BYTES_MAX + 1];       // empty: none
+    char cluster_secret_other_file[CONFIG_PATH_BYTES_MAX + 1]; // empty: none
+    uint64_t cluster_tls;                                      // 1: links must be encrypted
+    uint64_t bootstrap;                                        // 0 or 1
     uint64_t cluster_timeout_ms;
     uint64_t follower_timeout_ms;
     uint64_t start_wait_ms;
@@ -264,11 +266,11 @@ int config_advertise(const struct config *config, const char *const *listeners, 
 int config_read_private_file(enum config_key key, const char *path, void *out, size_t size,
                              size_t *length_out, struct reason *reason) MUST_CHECK;
 
-// Reads the cluster secret; one newline at its end is no part of it. `out` of
-// CONFIG_SECRET_BYTES_MAX bytes, for the caller to wipe. ERR_INVALID: the reason names the file and
-// the remedy; length 0: there is none.
-int config_read_secret(const struct config *config, uint8_t *out, size_t *length_out,
-                       struct reason *reason) MUST_CHECK;
+// Reads the cluster secret in the file of that key; one newline at its end is not a part of it.
+// `out` has CONFIG_SECRET_BYTES_MAX bytes, for the caller to wipe. ERR_INVALID: the reason names
+// the file and the remedy; length 0: there is none.
+int config_read_secret(const struct config *config, enum config_key key, uint8_t *out,
+                       size_t *length_out, struct reason *reason) MUST_CHECK;
 
 // What must be so for peers to be let in safely. ERR_INVALID.
 int config_check_cluster(const struct config *config, struct reason *reason) MUST_CHECK;

@@ -1,6 +1,7 @@
 // What a node must know to be one of a cluster: whom to dial, where it can be dialled itself, and
 // the secret by which members know each other. The secret comes from a file that only its owner may
 // read, never from the command line or the environment, which others can see.
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -85,6 +86,11 @@ int config_check_cluster(const struct config *config, struct reason *reason)
 {
     char host[CONFIG_ADDRESS_BYTES_MAX + 1];
     uint16_t port = 0;
+    if (config->cluster_secret_other_file[0] != '\0' && config->cluster_secret_file[0] == '\0') {
+        return reason_set(reason, ERR_INVALID,
+                          "cluster_secret_other_file is only for a change of the secret: also set "
+                          "cluster_secret_file");
+    }
     for (unsigned i = 0; i < config->listen_count && config->peers_count > 0; i++) {
         enum config_accepts accepts;
         const char *address = config_listen_address(config->listen[i], &accepts);
@@ -166,10 +172,12 @@ int config_read_private_file(enum config_key key, const char *path, void *out, s
     return err;
 }
 
-int config_read_secret(const struct config *config, uint8_t *out, size_t *length_out,
-                       struct reason *reason)
+int config_read_secret(const struct config *config, enum config_key key, uint8_t *out,
+                       size_t *length_out, struct reason *reason)
 {
-    const char *path = config->cluster_secret_file;
+    assert(key == CONFIG_CLUSTER_SECRET_FILE || key == CONFIG_CLUSTER_SECRET_OTHER_FILE);
+    const char *path = key == CONFIG_CLUSTER_SECRET_FILE ? config->cluster_secret_file
+                                                         : config->cluster_secret_other_file;
     *length_out = 0;
     if (path[0] == '\0') {
         return 0;
@@ -177,14 +185,14 @@ int config_read_secret(const struct config *config, uint8_t *out, size_t *length
     uint8_t bytes[CONFIG_SECRET_BYTES_MAX + 2] = {
         0}; // a newline, and one to see that it is too long
     size_t length = 0;
-    int err = config_read_private_file(CONFIG_CLUSTER_SECRET_FILE, path, bytes, sizeof bytes,
-                                       &length, reason);
+    int err = config_read_private_file(key, path, bytes, sizeof bytes, &length, reason);
     length -= length > 0 && bytes[length - 1] == '\n' ? 1 : 0;
     if (err == 0 && (length < CONFIG_SECRET_BYTES_MIN || length > CONFIG_SECRET_BYTES_MAX)) {
         err = reason_set(reason, ERR_INVALID,
-                         "cluster_secret_file: %.100s must hold %d to %d bytes: make one with "
+                         "%s: %.100s must hold %d to %d bytes: make one with "
                          "head -c 32 /dev/urandom | base64",
-                         path, CONFIG_SECRET_BYTES_MIN, CONFIG_SECRET_BYTES_MAX);
+                         config_key_name(key), path, CONFIG_SECRET_BYTES_MIN,
+                         CONFIG_SECRET_BYTES_MAX);
     }
     if (err == 0) {
         memcpy(out, bytes, length);

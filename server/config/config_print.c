@@ -57,16 +57,17 @@ static void print_line(FILE *out, const char *indent, const char *name, const ch
 
 static const char *text_of(const struct config *config, enum config_key key)
 {
-    return key == CONFIG_DATA_DIR               ? config->data_dir
-           : key == CONFIG_CLUSTER_NAME         ? config->cluster_name
-           : key == CONFIG_SOCKET               ? config->socket
-           : key == CONFIG_ADMIN_TOKEN_FILE     ? config->admin_token_file
-           : key == CONFIG_TLS_CERTIFICATE_FILE ? config->tls_certificate_file
-           : key == CONFIG_TLS_KEY_FILE         ? config->tls_key_file
-           : key == CONFIG_LIFECYCLE_EVENTS     ? config->lifecycle_events
-           : key == CONFIG_ADVERTISE            ? config->advertise
-           : key == CONFIG_CLUSTER_SECRET_FILE  ? config->cluster_secret_file
-                                                : config->log_dest;
+    return key == CONFIG_DATA_DIR                    ? config->data_dir
+           : key == CONFIG_CLUSTER_NAME              ? config->cluster_name
+           : key == CONFIG_SOCKET                    ? config->socket
+           : key == CONFIG_ADMIN_TOKEN_FILE          ? config->admin_token_file
+           : key == CONFIG_TLS_CERTIFICATE_FILE      ? config->tls_certificate_file
+           : key == CONFIG_TLS_KEY_FILE              ? config->tls_key_file
+           : key == CONFIG_LIFECYCLE_EVENTS          ? config->lifecycle_events
+           : key == CONFIG_ADVERTISE                 ? config->advertise
+           : key == CONFIG_CLUSTER_SECRET_FILE       ? config->cluster_secret_file
+           : key == CONFIG_CLUSTER_SECRET_OTHER_FILE ? config->cluster_secret_other_file
+                                                     : config->log_dest;
 }
 
 static void format_value(const struct config *config, enum config_key key,

@@ -9,6 +9,7 @@ integration_tests = {
     'links': 240,
     'read_right': 180,
     'renewal': 120,
+    'secret_rotation': 240,
     'tls': 120,
     'tls_client': 120,
   },

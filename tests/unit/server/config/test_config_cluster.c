@@ -38,7 +38,7 @@ static int read_secret(uint8_t *out, size_t *length_out, struct reason *reason)
     struct config config;
     config_init(&config);
     memcpy(config.cluster_secret_file, path, strlen(path) + 1);
-    return config_read_secret(&config, out, length_out, reason);
+    return config_read_secret(&config, CONFIG_CLUSTER_SECRET_FILE, out, length_out, reason);
 }
 
 START_TEST(a_secret_is_read_without_its_last_newline)
