@@ -91,6 +91,10 @@ http_origins: []
 # name was made to lead here. [WEIR_HTTP_NAMES, separated by commas]
 http_names: []
 
+# true: events that come over HTTP keep their request's traceparent header as an attribute.
+# [WEIR_HTTP_TRACEPARENT]
+http_traceparent: false
+
 # Who may use the Redis protocol, which the same addresses speak. local: this machine, and others only when
 # clients need a token (weir access on). open: everyone who can connect. off: nobody. [WEIR_REDIS]
 redis: local

@@ -364,6 +364,7 @@ frontend_sources = files(
   'frontend/http/timers.c',
   'frontend/http/token_list.c',
   'frontend/http/tokens.c',
+  'frontend/http/traceparent.c',
   'frontend/http/transaction.c',
   'frontend/resp/argument.c',
   'frontend/resp/budget.c',

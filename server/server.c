@@ -154,6 +154,7 @@ static void fill_http(struct server *server)
     struct http_settings *http = &server->http;
     http->openness = (enum http_openness)config->http;
     http->memory_budget_bytes = server->budget.total_bytes;
+    http->keeps_traceparent = config->http_traceparent != 0;
     http->advertised = server->advertise.text;
     const char *item;
     while ((item = config_list_item(config, CONFIG_HTTP_ORIGINS, http->origins_count)) != NULL) {

@@ -43,6 +43,7 @@ enum config_key {
     CONFIG_HTTP,
     CONFIG_HTTP_ORIGINS,
     CONFIG_HTTP_NAMES,
+    CONFIG_HTTP_TRACEPARENT,
     CONFIG_REDIS,
     CONFIG_REDIS_READS,
     CONFIG_PEERS,
@@ -120,8 +121,9 @@ struct config {
     unsigned http_origins_count;
     char http_names[CONFIG_HTTP_NAMES_MAX][CONFIG_ADDRESS_BYTES_MAX + 1]; // without a port
     unsigned http_names_count;
-    uint64_t redis;       // local, open, off, in the order of enum resp_openness
-    uint64_t redis_reads; // 1: linearizable
+    uint64_t http_traceparent; // 0 or 1
+    uint64_t redis;            // local, open, off, in the order of enum resp_openness
+    uint64_t redis_reads;      // 1: linearizable
     char peers[PEER_ADDRESSES_MAX][CONFIG_ADDRESS_BYTES_MAX + 1];
     unsigned peers_count;
     char advertise[CONFIG_ADDRESS_BYTES_MAX + 1];              // empty: see config_advertise

@@ -145,6 +145,7 @@ integration_tests = {
     'http_read': 120,
     'http_remove': 120,
     'http_replies': 120,
+    'http_traceparent': 60,
     'http_workers': 180,
     'llhttp': 300,
     'openapi': 120,

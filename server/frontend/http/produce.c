@@ -15,6 +15,7 @@
 #include "server/frontend/http/reply_wait.h"
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/sender_check.h"
+#include "server/frontend/http/traceparent.h"
 
 // --- The request -------------------------------------------------------------------------------
 
@@ -169,6 +170,7 @@ static int produce_body(struct http *http, const struct produce_options *options
     struct http_body body = {0};
     int err = http_body_read(&body, http, options, asked);
     if (err == 0) {
+        http_traceparent_add(http, &asked->head, &body.events, 0);
         err = submit_body(http, options, &body, asked->now);
     }
     if (err == SESSION_SATURATED) {

@@ -1,6 +1,7 @@
 // What the configuration says about HTTP; see docs/configuration.md. It outlives the connections.
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 enum { HTTP_NAMES_MAX = 16 };
@@ -19,6 +20,7 @@ struct http_settings {
     const char *names[HTTP_NAMES_MAX]; // "db1.example": of this node, without a port
     unsigned names_count;
     const char *advertised; // "db1.example:3000": one more name; NULL or "": none
+    bool keeps_traceparent;
 
     uint64_t memory_budget_bytes; // for /metrics
 };

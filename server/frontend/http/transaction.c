@@ -13,6 +13,7 @@
 #include "server/frontend/http/notes.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
+#include "server/frontend/http/traceparent.h"
 
 struct http_transaction {
     struct http_conditions *conditions;
@@ -78,6 +79,8 @@ static int submit(struct http *http, const struct produce_options *options,
     if (err != 0) {
         return err;
     }
+    http_traceparent_add(http, &asked->head, &transaction->json.events,
+                         transaction->json.steps.length);
     request = request_of(http, options);
     http->note = http_notes_of_events(request.numbered.events);
     err = session_submit(http->session, &request, asked->now);
