@@ -297,6 +297,7 @@ node_sources = files(
   'session/subscription_limit.c',
   'session/timer.c',
   'session/timers_read.c',
+  'session/token_expiry.c',
   'session/token_log.c',
   'session/token_table.c',
   'session/traffic.c',

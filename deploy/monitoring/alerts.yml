@@ -69,6 +69,17 @@ groups:
           summary: "the disk of {{ $labels.instance }} is nearly full, or will be in 6 hours"
           description: Enlarge the disk, or remove events with `weir retention set` or `weir rm`.
 
+      # Tokens that are made for one day expire before it fires.
+      - alert: WeirTokenExpiring
+        expr: min by (job, token) (weir_token_expiry_timestamp_seconds) - time() < 14 * 86400
+        for: 1d
+        labels: {severity: warning}
+        annotations:
+          summary: "the token {{ $labels.token }} expires in {{ $value | humanizeDuration }}"
+          description: >-
+            Give its clients a new token and remove this one, or extend it with
+            `weir access change NAME --expires 90d`.
+
       - alert: WeirProducesRefused
         expr: increase(weir_produces_refused_total{reason!="unavailable"}[15m]) > 0
         labels: {severity: warning}

@@ -224,6 +224,11 @@ bool access_is_closed(const struct access *access)
     return access && access->is_closed;
 }
 
+const struct token_table *access_tokens(const struct access *access)
+{
+    return &access->tokens;
+}
+
 bool service_is_open(const struct service *service)
 {
     const struct access *access = service->access;

@@ -34,8 +34,10 @@ void session_describe_client(const struct session *session, struct reason *text_
 // --- For the service ---------------------------------------------------------------------------
 
 struct access;
+struct token_table;
 void access_unref(struct access *access);           // NULL is fine
 bool access_is_closed(const struct access *access); // see node_set_access; NULL: it is not
+const struct token_table *access_tokens(const struct access *access);
 
 // The service has the node's access from now on. Returns the one before, to be unreferenced once
 // its sessions have been looked up; may be NULL.

@@ -113,6 +113,7 @@ TABLE = {
         "server/session/refusals.h",
         "server/session/service.h",
         "server/session/subscription/kept.h",
+        "server/session/token_expiry.h",
         "server/session/token_log.h",
         "server/turn.h",
     ],

@@ -16,6 +16,7 @@
 #include "server/frontend/http/routes.h"
 #include "server/session/metrics.h"
 #include "server/session/readiness.h"
+#include "server/session/token_expiry.h"
 
 enum { FIRST_LOOP_WAIT_MS = 2000 };
 
@@ -238,6 +239,23 @@ static void put_timers(struct json_writer *to, const struct node_metrics *metric
                 "Timers that this node has cancelled as the leader.");
     put_counter(to, "weir_timers_fired_total", metrics->timers_fired,
                 "Timers that this node has fired as the leader.");
+}
+
+static void put_token_expiries(struct json_writer *to, const struct service *service)
+{
+    static const struct family family = {"weir_token_expiry_timestamp_seconds", "gauge",
+                                         "When the token expires, for the 100 that expire next."};
+    struct token_expiries expiries;
+    token_expiries_read(service, &expiries);
+    put_family(to, &family);
+    for (uint32_t i = 0; i < expiries.count; i++) {
+        json_write_format(to, "%s{token=", family.name);
+        put_label_value(to, bytes_of_text(expiries.items[i].name));
+        json_write(to, "}");
+        put_value(to, expiries.items[i].expires_ms, true);
+    }
+    put_gauge(to, "weir_token_expiries_omitted", expiries.omitted_count,
+              "Tokens that expire later than those that are reported.");
 }
 
 static void put_process(struct json_writer *to, const struct http_settings *settings,
@@ -488,6 +506,7 @@ void http_metrics_begin(struct http *http)
     put_traffic(&to, &metrics);
     put_storage(&to, &metrics);
     put_timers(&to, &metrics);
+    put_token_expiries(&to, http->config.service);
     put_process(&to, http->settings, metrics.status.resident_bytes);
     if (to.err == 0) {
         to.err = buffer_append(to.out, buffer_bytes(&scrape->cluster));

@@ -82,6 +82,27 @@ def the_rules_are_valid_and_only_existing_metrics_are_used(folder):
 
 
 @test
+def a_token_that_expires_soon_raises_an_alert_unless_it_is_for_one_day(folder: str) -> None:
+    day = 24 * 3600
+    name = "weir_token_expiry_timestamp_seconds"
+    tokens = {"soon": f"{13 * day}x1600", "late": f"{16 * day}x1600", "url": f"{day}x1430"}
+    series = [
+        {"series": f'{name}{{job="weir",token="{token}"}}', "values": values}
+        for token, values in tokens.items()
+    ]
+    firing = [{"labels": '{alertname="WeirTokenExpiring",token="soon"}', "value": 1}]
+    expression = 'max by (alertname, token) (max_over_time(ALERTS{alertstate="firing"}[2d]))'
+    check = {"expr": expression, "eval_time": "25h", "exp_samples": firing}
+    case = {"interval": "1m", "input_series": series, "promql_expr_test": [check]}
+    path = os.path.join(folder, "test.json")
+    with open(path, "w", encoding="utf-8") as file:
+        json.dump({"rule_files": [RULES], "evaluation_interval": "5m", "tests": [case]}, file)
+    command = ["promtool", "test", "rules", path]
+    result = subprocess.run(command, text=True, capture_output=True, timeout=120)
+    expect(result.returncode == 0, "other alerts fire", result.stdout, result.stderr)
+
+
+@test
 def bookmarks_have_their_own_alerts(folder):
     lags = {"link.cut": "0+60x30", "link.well": "0 60 " * 15, "linked": "0+60x30"}
     lags |= {"export.stopped": "0+60x30", "export.well": "0 60 " * 15}
