@@ -211,7 +211,7 @@ log:
   level: info
 
   # Levels for single parts, for example {store: debug, net: warning}; at most 16. The parts are server
-  # (start and stop), net (connections), node (requests), cluster (other nodes) and store.
+  # (start and stop), net (connections), node (requests), cluster (other nodes), audit and store.
   # [-L, --log PART=LEVEL, repeatable; WEIR_LOG_PARTS, PART=LEVEL separated by commas]
   parts: {}
 

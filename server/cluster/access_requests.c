@@ -16,6 +16,7 @@
 #include "proto/model/rights_text.h"
 #include "replication/fitness.h"
 #include "server/cluster/cluster_state.h"
+#include "server/session/audit.h"
 
 enum {
     MEMBERS_WAIT_MS = 2000,
@@ -469,6 +470,25 @@ void cluster_access_store_seed(struct cluster *cluster)
     change_store(change);
 }
 
+static void audit_seed(const struct access_change *change)
+{
+    struct bytes rest = buffer_bytes(&change->events);
+    while (rest.length > 0) {
+        struct event event;
+        struct access_event seed = {0};
+        event_next_trusted(&rest, &event);
+        int err = access_event_decode(event.data, &seed);
+        assert(err == 0);
+        const struct request request = {
+            .kind = REQUEST_ACCESS,
+            .access = {.which = seed.kind == ACCESS_GRANTED ? ACCESS_ADD : ACCESS_ON,
+                       .name = seed.name,
+                       .rights = seed.rights},
+        };
+        audit_record_configured(change->cluster->service, &request);
+    }
+}
+
 void cluster_access_appended(struct append *append)
 {
     struct access_change *change = container_of(append, struct access_change, append);
@@ -487,6 +507,9 @@ void cluster_access_appended(struct append *append)
                     err_text(err < 0 ? err : ERR_UNKNOWN));
         change_free(change);
         return;
+    }
+    if (!change->call) {
+        audit_seed(change);
     }
     change->last = (struct event_id){.counter = append->first + change->events_count - 1,
                                      .actor = append->actor};

@@ -1,5 +1,5 @@
 // A client creates, tunes, resets or deletes a subscription. That can give up unfinished jobs, and
-// let a policy remove them, so the answer and the log say how many, and the log names the token.
+// let a policy remove them, so the answer and the audit log say how many.
 
 #include <inttypes.h>
 
@@ -109,25 +109,6 @@ static void append_remark(struct reason *text, const char *remark)
     }
 }
 
-static void log_change(const struct call *call, const char *skipped)
-{
-    static const char *const VERBS[] = {[SUBSCRIPTIONS_CREATE] = "created",
-                                        [SUBSCRIPTIONS_RESET] = "reset",
-                                        [SUBSCRIPTIONS_DELETE] = "deleted",
-                                        [SUBSCRIPTIONS_TUNE] = "changed"};
-    const struct request_subscriptions *request = &call->request.subscriptions;
-    const struct node_env *env = &call->attachments->service->env;
-    if (request->mode == CHANGE_DRY_RUN || is_bookmark_move(request) ||
-        is_progress_shown(call->attachments, request) ||
-        (request->which == SUBSCRIPTIONS_CREATE && skipped[0] == '\0')) {
-        return;
-    }
-    env->log(env->context, LOG_INFO, "subscriptions", "subscription \"%.*s\" was %s by %.*s%s%s",
-             (int)request->name.length, (const char *)request->name.data, VERBS[request->which],
-             (int)request->asker.length, (const char *)request->asker.data,
-             skipped[0] != '\0' ? ": " : "", skipped);
-}
-
 static void change_ended(void *context, int err, const char *text)
 {
     struct call *call = context;
@@ -143,16 +124,18 @@ static void change_ended(void *context, int err, const char *text)
     call->skipped.replays_nothing = bookmark != NULL;
     append_remark(&skipped, bookmark);
     append_remark(&skipped, call->is_start_unchecked ? TEXT_START_UNCHECKED : NULL);
-    log_change(call, is_bookmark_replacement(request)
-                         ? "a link does this when it replaces its bookmark"
-                         : skipped.text);
+    call->is_routine = is_bookmark_move(request) || is_progress_shown(call->attachments, request);
+    // The audit log shows this text, also if the reply does not.
+    struct bytes note = call_keep_text(call, is_bookmark_replacement(request)
+                                                 ? "a link does this when it replaces its bookmark"
+                                                 : skipped.text);
     if (request->mode != CHANGE_PLAIN) {
         err = skipped_jobs_encode(&call->skipped, &call->rows);
         assert(err == 0); // the room is reserved
         call->reply.subscriptions.rows = buffer_bytes(&call->rows);
     }
     if (request->mode != CHANGE_PLAIN || call->is_start_unchecked) {
-        call->reply.subscriptions.text = call_keep_text(call, skipped.text);
+        call->reply.subscriptions.text = note;
     }
     // The highest id wins, so the members must have this tuning before one of them writes the next.
     if (request->which == SUBSCRIPTIONS_TUNE) {

@@ -1,5 +1,6 @@
 #include "server/frontend/frontend.h"
 
+#include "server/session/access.h"
 #include "server/turn.h"
 
 int frontend_open_session(const struct frontend_config *config, enum protocol protocol,
@@ -19,6 +20,7 @@ int frontend_open_session(const struct frontend_config *config, enum protocol pr
         session_set_administrator(session);
     }
     session_set_client(session, config->peer_name ? config->peer_name : "");
+    session_set_address(session, config->peer_name ? config->peer_name : "");
     err = session_set_token(session, token);
     if (err) {
         session_close(session);

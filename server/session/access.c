@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <stdatomic.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "proto/model/import_record.h"
@@ -12,6 +13,7 @@
 #include "proto/model/request_type.h"
 #include "proto/model/rights_text.h"
 #include "proto/model/subscription_event.h"
+#include "proto/text/calendar.h"
 #include "server/session/derived_access.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -114,16 +116,37 @@ static const struct access_token *find_token(const struct access *access,
     return access ? token_table_find(&access->tokens, hash) : NULL;
 }
 
-// Returns why the session's derived token is not valid now, or NULL.
-static const struct denial *check_derived(const struct access *access,
-                                          struct derived_access *derived)
+static void remember_token(struct session *session, struct bytes name, uint64_t expires_ms)
 {
+    assert(name.length < sizeof session->token_name);
+    memcpy(session->token_name, name.data, name.length);
+    session->token_name[name.length] = '\0';
+    session->token_expires_ms = expires_ms;
+}
+
+static void remember_if_expired(const struct access *access, struct session *session)
+{
+    const struct expired_token *expired =
+        access ? expired_tokens_find(&access->tokens.expired, session->token_hash) : NULL;
+    if (expired) {
+        remember_token(session, bytes_of_text(expired->name), expired->expires_ms);
+    }
+}
+
+// Returns why the session's derived token is not valid now, or NULL.
+static const struct denial *check_derived(const struct access *access, struct session *session)
+{
+    struct derived_access *derived = session->derived;
     const struct access_token *maker =
         access ? token_table_find_maker(&access->tokens, derived->token.maker) : NULL;
     if (!maker) {
         return access && access->may_lack_tokens ? &ACCESS_CLOSED : &UNKNOWN_MAKER;
     }
-    return derived_access_check(derived, &maker->rights, maker->key);
+    const struct denial *denial = derived_access_check(derived, &maker->rights, maker->key);
+    if (!denial) { // a forged token may name any maker
+        remember_token(session, maker->name, maker->expires_ms);
+    }
+    return denial;
 }
 
 static void judge(struct session *session)
@@ -131,6 +154,11 @@ static void judge(struct session *session)
     const struct access *access = session->service->access;
     const struct access_token *token =
         session->has_token ? find_token(access, session->token_hash) : NULL;
+    if (token) {
+        remember_token(session, token->name, token->expires_ms);
+    } else if (session->has_token) {
+        remember_if_expired(access, session);
+    }
     session->rights = NULL;
     session->denied = NULL;
     session->is_admin = session->is_from_socket && !session->derived;
@@ -143,7 +171,7 @@ static void judge(struct session *session)
         bool is_full = store_refusal(session->service->node->store, NULL) == ERR_FULL;
         session->denied = is_full ? &ACCESS_CLOSED_AND_FULL : &ACCESS_CLOSED;
     } else if (session->derived) {
-        session->denied = check_derived(access, session->derived);
+        session->denied = check_derived(access, session);
         session->rights = &session->derived->token.rights;
     } else if (token) {
         session->is_admin = token->rights.is_admin;
@@ -159,19 +187,32 @@ static void judge(struct session *session)
     }
 }
 
+static void log_unknown_token(const struct session *session)
+{
+    struct reason why = {.text = "it was removed, has expired or is of another cluster"};
+    bool is_named = session->token_name[0] != '\0';
+    if (is_named && session->token_expires_ms <= session->service->access->tokens.now_ms) {
+        char time[TIMESTAMP_TEXT_LENGTH + 1];
+        timestamp_format(session->token_expires_ms, time);
+        reason_set(&why, 0, "token \"%s\" expired at %s", session->token_name, time);
+    } else if (is_named) {
+        reason_set(&why, 0, "token \"%s\" was removed", session->token_name);
+    }
+    token_log_refusal(session->service, session->address, why.text);
+}
+
 bool session_look_up(struct session *session)
 {
     const struct rights *before = session->rights;
     const struct denial *denied_before = session->denied;
     judge(session);
     if (session->denied == &UNKNOWN_TOKEN && denied_before != &UNKNOWN_TOKEN) {
-        token_log_refusal(session->service, session->client,
-                          "it was removed, has expired or is of another cluster");
+        log_unknown_token(session);
     }
     // Every derived token expires, so these refusals would crowd out the others.
     if (session->derived && session->denied && session->denied != denied_before &&
         session->denied->code == WIRE_DENIED && derived_access_left_ms(session->derived) > 0) {
-        token_log_refusal(session->service, session->client, session->denied->text);
+        token_log_refusal(session->service, session->address, session->denied->text);
     }
     return before != session->rights &&
            !(before && session->rights && rights_equal(before, session->rights));
@@ -206,6 +247,11 @@ void session_set_inside(struct session *session)
 {
     session->is_inside = true;
     (void)session_look_up(session);
+}
+
+void session_set_address(struct session *session, const char *address)
+{
+    snprintf(session->address, sizeof session->address, "%s", address);
 }
 
 void session_set_local(struct session *session)
@@ -277,19 +323,6 @@ struct bytes session_token_name(const struct session *session)
     const struct access_token *token = find_token(session->service->access, session->token_hash);
     assert(token);
     return token->name;
-}
-
-void session_describe_client(const struct session *session, struct reason *text_out)
-{
-    const struct access_token *token =
-        session->has_token ? find_token(session->service->access, session->token_hash) : NULL;
-    const char *client = session->client[0] != '\0' ? session->client : "this node";
-    if (token) {
-        reason_set(text_out, 0, "token \"%.*s\" at %s", (int)token->name.length,
-                   (const char *)token->name.data, client);
-    } else {
-        reason_set(text_out, 0, "a client without a token at %s", client);
-    }
 }
 
 bool session_has_url_token(const struct session *session)

@@ -28,8 +28,8 @@ const struct rights *session_rights(const struct session *session);
 // The name of the session's token, which must be valid. It lives as long as the rights.
 struct bytes session_token_name(const struct session *session);
 
-// Names the session's token and address, for the log.
-void session_describe_client(const struct session *session, struct reason *text_out);
+// Sets the client's address, for the log. It is copied, and may be cut.
+void session_set_address(struct session *session, const char *address);
 
 // --- For the service ---------------------------------------------------------------------------
 

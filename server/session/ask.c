@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "proto/model/request_type.h"
+#include "server/session/audit.h"
 #include "server/session/metrics.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -30,13 +31,23 @@ void ask_answer_closed(struct session *session, uint64_t id)
                          ask_closed_text(session->service));
 }
 
+static struct denial why_not_waiting(int err)
+{
+    return err == ERR_INVALID ? (struct denial){WIRE_INVALID_CURSOR, TEXT_AFTER_INVALID}
+                              : (struct denial){WIRE_BUSY, TEXT_NO_MEMORY};
+}
+
 void ask_answer_not_waiting(struct session *session, uint64_t id, int err)
 {
-    if (err == ERR_INVALID) {
-        session_answer_error(session, id, WIRE_INVALID_CURSOR, TEXT_AFTER_INVALID);
-    } else {
-        ask_answer_no_memory(session, id);
-    }
+    struct denial why = why_not_waiting(err);
+    session_answer_error(session, id, why.code, "%s", why.text);
+}
+
+// Answers a request that the first loop never gets.
+static void refuse_unsent(struct session *session, const struct request *request, struct denial why)
+{
+    audit_request(session, request, why.code, why.text);
+    session_answer_error(session, request->id, why.code, "%s", why.text);
 }
 
 static void ask_free(struct waiting_ask *ask)
@@ -75,7 +86,9 @@ static void post_ask(struct waiting_ask *ask)
         ask->call = NULL;
         session->takes_open += is_take;
     } else {
-        ask_answer_closed(session, id);
+        const struct service *service = session->service;
+        refuse_unsent(session, &ask->call->request,
+                      (struct denial){ask_closed_error(service), ask_closed_text(service)});
     }
     ask_free(ask);
 }
@@ -87,8 +100,8 @@ static void ask_resolved(struct waiter *waiter, int result)
         post_ask(ask);
         return;
     }
-    session_answer_error(waiter->session, ask->call->request.id, ask_wait_error(result), "%s",
-                         ask_wait_text(waiter->session, result));
+    refuse_unsent(waiter->session, &ask->call->request,
+                  (struct denial){ask_wait_error(result), ask_wait_text(waiter->session, result)});
     ask_free(ask);
 }
 
@@ -96,7 +109,7 @@ void ask_submit(struct session *session, const struct request *request)
 {
     struct waiting_ask *ask = calloc(1, sizeof *ask);
     if (!ask) {
-        ask_answer_no_memory(session, request->id);
+        refuse_unsent(session, request, why_not_waiting(ERR_MEMORY));
         return;
     }
     list_init(&ask->link);
@@ -111,7 +124,7 @@ void ask_submit(struct session *session, const struct request *request)
     }
     if (err) {
         ask_free(ask);
-        ask_answer_not_waiting(session, request->id, err);
+        refuse_unsent(session, request, why_not_waiting(err));
         return;
     }
     ask->call->until = ask->waiter.deadline;
@@ -199,7 +212,7 @@ void asks_deny(struct session *session, const struct denial *why)
     LIST_FOR_EACH(&session->asks, link)
     {
         struct waiting_ask *ask = container_of(link, struct waiting_ask, link);
-        session_answer_error(session, ask->call->request.id, why->code, "%s", why->text);
+        refuse_unsent(session, &ask->call->request, *why);
         ask_free(ask);
     }
     asks_cancel_takes(session, why->code, why->text);
@@ -209,7 +222,9 @@ void asks_close(struct session *session)
 {
     LIST_FOR_EACH(&session->asks, link)
     {
-        ask_free(container_of(link, struct waiting_ask, link));
+        struct waiting_ask *ask = container_of(link, struct waiting_ask, link);
+        audit_request(session, &ask->call->request, WIRE_SHUTTING_DOWN, "the connection has ended");
+        ask_free(ask);
     }
     asks_cancel_takes(session, WIRE_SHUTTING_DOWN, "the connection has ended");
 }

@@ -55,11 +55,6 @@ struct call *ask_call_new(const struct session *session, const struct request *r
         env->random(env->context, holder, sizeof holder);
         own.take.holder = bytes_of(holder, sizeof holder);
     }
-    struct reason asker;
-    if (own.kind == REQUEST_SUBSCRIPTIONS && subscriptions_is_change(own.subscriptions.which)) {
-        session_describe_client(session, &asker);
-        own.subscriptions.asker = bytes_of_text(asker.text);
-    }
     uint8_t reason[FOLLOWER_REASON_BYTES_MAX]; // a long one must not travel to the coordinator
     uint8_t skip_reason[FOLLOWER_REASON_BYTES_MAX];
     if (request_is_about_follower(&own)) {

@@ -21,6 +21,7 @@ struct call {
     struct attachments *attachments; // SHOW and changes: while the groups have the call
     bool is_start_unchecked;         // see struct change_order
     struct skipped_jobs skipped;     // of a change of a subscription
+    bool is_routine;                 // a change that the audit log leaves out
     uint8_t alone[18];               // ACK: a range of one event (attachment_ack_alone)
 
     struct reply reply;    // without a cursor; its views must stay valid as long as the call

@@ -13,6 +13,7 @@
 #include "proto/model/format.h"
 #include "proto/model/gone_doubt.h"
 #include "server/session/ask.h"
+#include "server/session/audit.h"
 #include "server/session/node.h"
 #include "server/session/number_lookup.h"
 #include "server/session/readiness.h"
@@ -616,6 +617,7 @@ static void take_call(struct call *call)
     struct consumer *consumer = call->letter.consumer;
     if (session) {
         session->takes_open -= call->request.kind == REQUEST_TAKE;
+        audit_call(session, call);
         answer_request(session, call);
         session_landed(session);
     } else if (call->request.kind == REQUEST_ATTACH) {

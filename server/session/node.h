@@ -66,16 +66,18 @@ struct node {
     struct cluster_view view;
     atomic_bool is_draining; // told to stop: not ready any more, but still serving
     pthread_mutex_t why_lock;
-    struct reason why_not;        // under why_lock
-    struct alarm_set alarms;      // under why_lock: raised by threads other than the loops
-    struct buffer cluster_alarms; // under why_lock: lines, without the last newline
-    struct token_log token_log;   // under why_lock
-    struct refusals refusals;     // under why_lock
-    struct access *access;        // under why_lock; NULL: off, without tokens
-    atomic_uint access_version;   // counts changes of it
-    atomic_bool is_stable_told;   // what the driver knows of view.stable_readers
-    struct mailbox *mailbox;      // NULL: no cluster
-    struct service **services;    // services_max, some may be NULL
+    struct reason why_not;            // under why_lock
+    struct alarm_set alarms;          // under why_lock: raised by threads other than the loops
+    struct buffer cluster_alarms;     // under why_lock: lines, without the last newline
+    struct token_log token_log;       // under why_lock
+    struct token_log audit_of_tokens; // under why_lock: refused acts of clients with a valid token
+    struct token_log audit_of_others; // under why_lock
+    struct refusals refusals;         // under why_lock
+    struct access *access;            // under why_lock; NULL: off, without tokens
+    atomic_uint access_version;       // counts changes of it
+    atomic_bool is_stable_told;       // what the driver knows of view.stable_readers
+    struct mailbox *mailbox;          // NULL: no cluster
+    struct service **services;        // services_max, some may be NULL
     uint32_t services_max;
     struct node_counters counters[];
 };

@@ -6,6 +6,7 @@
 #include "proto/base/hmac.h"
 #include "proto/base/limits.h"
 #include "proto/base/list.h"
+#include "proto/model/access_event.h"
 #include "proto/model/subscription_row.h"
 #include "server/session/numbered_request.h"
 #include "server/session/produce_pace.h"
@@ -71,6 +72,7 @@ struct session {
     uint32_t features;
     enum protocol protocol;
     char client[CONSUMER_CLIENT_BYTES_MAX + 1];
+    char address[64];      // unlike `client`, the client cannot choose it
     const char *late_text; // see session_set_late_text; may be NULL
     bool is_closed;
     bool is_saturated;
@@ -86,7 +88,9 @@ struct session {
     bool is_local;       // the client is on this machine
     bool has_token;
     uint8_t token_hash[HMAC_LENGTH];
-    struct derived_access *derived; // the client's token if it is a derived one; owned
+    char token_name[ACCESS_NAME_BYTES_MAX + 1]; // or its maker's; kept if it ends; empty: unknown
+    uint64_t token_expires_ms;                  // of the token with that name
+    struct derived_access *derived;             // the client's token if it is a derived one; owned
 
     uint32_t in_flight; // appends and reads in the store
 

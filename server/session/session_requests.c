@@ -6,6 +6,7 @@
 #include "proto/model/request_type.h"
 #include "server/session/access.h"
 #include "server/session/ask.h"
+#include "server/session/audit.h"
 #include "server/session/consumer.h"
 #include "server/session/derived_access.h"
 #include "server/session/numbered.h"
@@ -53,6 +54,7 @@ static bool deny_request(struct session *session, const struct request *request)
     if (!denial) {
         return false;
     }
+    audit_request(session, request, denial->code, denial->text);
     // To an ATTACH, BUSY means that the subscription is full; REFUSED sends clients to another
     // node.
     bool is_redirected = request->kind == REQUEST_ATTACH && denial->code == WIRE_BUSY;
@@ -89,6 +91,9 @@ static void submit_admitted(struct session *session, const struct request *reque
         subscription_submit(session, request);
         return;
     case HANDLER_QUERY:
+        if (request->kind == REQUEST_STRAND && !session->holds_stubs) { // the first of a backup
+            audit_request(session, request, 0, "");
+        }
         query_submit(session, request);
         return;
     case HANDLER_ATTACH:
@@ -131,9 +136,11 @@ int session_submit(struct session *session, const struct request *request, struc
     if (service->is_shutting_down && is_produce(request)) {
         session_refuse_produce(session, request->id, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     } else if (service->is_shutting_down) {
+        audit_request(session, request, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
         session_answer_error(session, request->id, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     } else if ((session->subscriptions_count > 0 && session_subscription(session, request->id)) ||
                session_consumer(session, request->id)) {
+        audit_request(session, request, WIRE_DUPLICATE_ID, "the request's id is in use");
         session_answer_error(session, request->id, WIRE_DUPLICATE_ID,
                              "id %llu already belongs to an open subscription: use another id",
                              (unsigned long long)request->id);

@@ -7,13 +7,14 @@
 #include "server/session/service_state.h"
 
 // Returns the number of this line in its minute, from 1; 0: the refusal is only counted.
-static uint32_t take_line(struct token_log *log, struct instant now, uint64_t *suppressed_out)
+static uint32_t take_line(struct token_log *log, struct instant now, uint32_t lines_max,
+                          uint64_t *suppressed_out)
 {
     if (log->lines == 0 || instant_reached(log->minute_end, now)) {
         log->minute_end = instant_add(now, duration_ms(60000));
         log->lines = 0;
     }
-    if (log->lines == TOKEN_LOG_LINES_PER_MINUTE) {
+    if (log->lines == lines_max) {
         log->suppressed++;
         return 0;
     }
@@ -22,15 +23,22 @@ static uint32_t take_line(struct token_log *log, struct instant now, uint64_t *s
     return ++log->lines;
 }
 
+uint32_t token_log_take_line(struct service *service, struct token_log *log, uint32_t lines_max,
+                             uint64_t *suppressed_out)
+{
+    struct instant now = service->env.now(service->env.context);
+    pthread_mutex_lock(&service->node->why_lock);
+    uint32_t line = take_line(log, now, lines_max, suppressed_out);
+    pthread_mutex_unlock(&service->node->why_lock);
+    return line;
+}
+
 void token_log_refusal(struct service *service, const char *client, const char *why)
 {
     const struct node_env *env = &service->env;
-    struct node *node = service->node;
-    struct instant now = env->now(env->context);
     uint64_t suppressed = 0;
-    pthread_mutex_lock(&node->why_lock);
-    uint32_t line = take_line(&node->token_log, now, &suppressed);
-    pthread_mutex_unlock(&node->why_lock);
+    uint32_t line = token_log_take_line(service, &service->node->token_log,
+                                        TOKEN_LOG_LINES_PER_MINUTE, &suppressed);
     if (line == 0) {
         return;
     }

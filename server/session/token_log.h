@@ -16,5 +16,10 @@ struct token_log {
     uint64_t suppressed; // refusals since the last line
 };
 
-// `client` is its name and address, and `why` the fault of its token. The service's own thread.
+// Counts a line against one of the node's limits. Returns its number in this minute, from 1, and
+// sets *suppressed_out. Returns 0 if the line must not be written. The service's own thread.
+uint32_t token_log_take_line(struct service *service, struct token_log *log, uint32_t lines_max,
+                             uint64_t *suppressed_out);
+
+// `client` is its address, and `why` the fault of its token. The service's own thread.
 void token_log_refusal(struct service *service, const char *client, const char *why);

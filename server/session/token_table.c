@@ -236,11 +236,21 @@ static bool is_valid(const struct access_entry *entry, uint64_t now_ms)
            (entry->expires_ms == 0 || entry->expires_ms > now_ms);
 }
 
+static void note_if_expired(struct token_table *table, const struct access_entry *entry)
+{
+    struct access_event event;
+    if (entry && entry->kind == ACCESS_GRANTED &&
+        access_event_decode(buffer_bytes(&entry->data), &event) == 0) {
+        expired_tokens_add(&table->expired, &entry->id, event.hash, event.name, entry->expires_ms);
+    }
+}
+
 // A decoded token is large, so it is taken from `before` if that has it unchanged.
 static int add_if_valid(struct token_table *table, const struct token_table *before,
                         const struct access_entry *entry)
 {
     if (!is_valid(entry, table->now_ms)) {
+        note_if_expired(table, entry);
         return 0;
     }
     struct access_token *token = before ? find_token(before, TOKENS_BY_ID, entry->id.bytes) : NULL;
@@ -282,6 +292,8 @@ static int remove_first_to_expire(struct token_table *table)
         assert(earliest);
         item = *earliest;
     }
+    const struct access_token *token = item.token;
+    expired_tokens_add(&table->expired, &token->id, token->hash, token->name, token->expires_ms);
     return remove_token(table, item.token);
 }
 
@@ -294,9 +306,11 @@ static int apply_changes(struct token_table *table, const struct token_table *be
             add_reference(&table->roots[index]->references);
         }
     }
+    table->expired = before->expired;
     const struct uuid *ids = (const void *)fold->changed_ids.data;
     for (size_t i = 0; i < fold->changed_ids.length / sizeof *ids; i++) {
         struct access_token *old = find_token(table, TOKENS_BY_ID, ids[i].bytes);
+        expired_tokens_remove(&table->expired, &ids[i]);
         if ((old && remove_token(table, old)) ||
             add_if_valid(table, before, access_fold_find(fold, &ids[i]))) {
             return ERR_MEMORY;

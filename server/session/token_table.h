@@ -5,6 +5,7 @@
 #include "proto/model/access_fold.h"
 #include "proto/model/derived_token.h"
 #include "proto/model/rights.h"
+#include "server/session/expired_tokens.h"
 
 // A decoded token. It lives as long as any table that has it.
 struct access_token {
@@ -24,6 +25,7 @@ struct token_table {
     struct token_node *roots[TOKEN_INDEXES_COUNT];
     const struct access_fold *fold; // only compared, never read
     uint64_t now_ms;
+    struct expired_tokens expired; // those that were not removed
 };
 
 // Makes the table of the fold's tokens that are valid at that time, and calls

@@ -5,6 +5,7 @@ integration_tests = {
     'access': 120,
     'access_cluster': 180,
     'access_rights': 60,
+    'audit': 120,
     'derived_tokens': 180,
     'links': 240,
     'read_right': 180,
@@ -12,6 +13,7 @@ integration_tests = {
     'secret_rotation': 240,
     'tls': 120,
     'tls_client': 120,
+    'token_expiry': 120,
   },
   'backups': {
     'archive': 240,

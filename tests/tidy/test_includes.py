@@ -74,6 +74,7 @@ TABLE = {
     "server/session": MODEL
     + ["storage/store.h", "storage/identity.h", "storage/row_lookup.h", "server/delivery/"]
     + ["storage/causal/relayed_events.h", "storage/timers_query.h"]
+    + ["proto/text/calendar.h"]  # times in the log
     + ["storage/numbered_names.h"],  # a produce asks it without a read
     "server/durable": MODEL
     + ["storage/store.h", "server/durable/core/group.h", "server/session/"]
@@ -107,6 +108,7 @@ TABLE = {
     + [
         "server/cluster/peer.h",
         "server/session/access.h",
+        "server/session/audit.h",
         "server/session/metrics.h",
         "server/session/produce_room.h",
         "server/session/readiness.h",

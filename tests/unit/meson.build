@@ -126,6 +126,7 @@ unit_tests += {
       'frontend/native',
       'frontend/native_bad_input',
       'frontend/output',
+      'session/audit',
       'session/cause_wait',
       'session/page_read',
       'session/service_access',

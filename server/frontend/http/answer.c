@@ -228,6 +228,10 @@ int http_answer_problem(struct http *http, const struct http_problem *problem, c
     if (http->is_unsubmitted_produce) {
         record_refusal(http, problem->status, detail);
     }
+    if (http->verdict != NULL) {
+        http->verdict->status = problem->status;
+        reason_set(&http->verdict->reason, 0, "%s", detail);
+    }
     json_write_format(&to, "{\"type\":\"urn:weir:%s\",\"title\":\"%s\",\"status\":%u,\"detail\":",
                       problem->type, status_text(problem->status), problem->status);
     json_write_string(&to, bytes_of_text(detail));

@@ -13,6 +13,7 @@
 #include "server/frontend/http/sender_check.h"
 #include "server/frontend/http/settings.h"
 #include "server/session/access.h"
+#include "server/session/audit.h"
 #include "server/session/token_log.h"
 
 enum { SHOWN_LENGTH_MAX = 200 }; // of what a client says
@@ -362,6 +363,7 @@ static int judge_given_token(struct http *http, struct http_request *request,
     if (err != 0) {
         return err;
     }
+    http->verdict->has_session = true;
     const struct denial *denial = session_denial(http->session);
     if (denial != NULL && denial->code != WIRE_DENIED) {
         http_answer_error(http, denial->code, bytes_of_text(denial->text));
@@ -539,7 +541,7 @@ static int check_client(struct http *http, struct http_request *request)
     return err != 0 || http->has_token ? err : judge_name(http, name_of(host_of(request)));
 }
 
-int http_gate(struct http *http, struct http_request *request)
+static int judge_request(struct http *http, struct http_request *request)
 {
     // The cluster comes first: its client must move on, whatever else a foreign node would refuse.
     int err = http_cluster_check(http, &request->head);
@@ -551,4 +553,46 @@ int http_gate(struct http *http, struct http_request *request)
         return err;
     }
     return refuse_conditions(http, request);
+}
+
+// The session never sees this request. Its query is left out, because it may hold secrets.
+static void audit_refusal(struct http *http, const struct http_request *request,
+                          const struct http_verdict *verdict)
+{
+    const struct http_head *head = &request->head;
+    struct bytes rest;
+    const struct http_route *route = http_route_find(head->verb, request->target.raw_path, &rest);
+    if (route == NULL || !route->is_act) {
+        return;
+    }
+    struct audit_line line;
+    audit_line_init(&line, "http-request");
+    audit_line_add(&line, "method",
+                   bytes_of_text(head->verb == HTTP_VERB_POST    ? "POST"
+                                 : head->verb == HTTP_VERB_PUT   ? "PUT"
+                                 : head->verb == HTTP_VERB_PATCH ? "PATCH"
+                                                                 : "DELETE"));
+    audit_line_add(&line, "path", request->target.raw_path);
+    enum audit_outcome outcome =
+        verdict->status == 401 || verdict->status == 403 ? AUDIT_DENIED : AUDIT_FAILED;
+    struct bytes reason = bytes_of_text(verdict->reason.text);
+    if (verdict->has_session && http->session != NULL) {
+        audit_record(http->session, &line, outcome, reason);
+        return;
+    }
+    const char *address = http->config.peer_name != NULL ? http->config.peer_name : "";
+    audit_record_stranger(http->config.service, address, has_header(head, "Authorization"), &line,
+                          outcome, reason);
+}
+
+int http_gate(struct http *http, struct http_request *request)
+{
+    struct http_verdict verdict = {0};
+    http->verdict = &verdict;
+    int err = judge_request(http, request);
+    http->verdict = NULL;
+    if (verdict.status != 0) {
+        audit_refusal(http, request, &verdict);
+    }
+    return err;
 }

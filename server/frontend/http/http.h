@@ -63,6 +63,15 @@ struct http_route {
 
     // If not NULL, `ask` sets http->route_deadline, and this is called when it is reached.
     void (*expire)(struct http *http);
+
+    bool is_act; // the audit log shows it, also if the gate refuses it
+};
+
+// What the gate has found out about a request, for the audit log.
+struct http_verdict {
+    bool has_session; // http->session belongs to this request, and not to an earlier one
+    unsigned status;  // of the problem that it was answered with; 0: none
+    struct reason reason;
 };
 
 struct http {
@@ -81,6 +90,8 @@ struct http {
 
     bool is_unsubmitted_produce;  // so the session does not know of it, if it is refused
     size_t waiting_events_length; // of the POST that waits for memory; 0 if it is not known
+
+    struct http_verdict *verdict; // while the gate runs; otherwise NULL
 
     // The request that is being answered.
     const struct http_route *route; // NULL: none

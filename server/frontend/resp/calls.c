@@ -10,6 +10,7 @@
 #include <stdio.h>
 
 #include "proto/base/limits.h"
+#include "server/frontend/resp/acts.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/call.h"
@@ -212,6 +213,7 @@ static void start_call(struct resp_call *call)
     }
     if (outcome != RESP_WAITING) {
         resp->has_multi_failed |= resp->is_in_multi;
+        resp_audit_refusal(call);
         finish_reply(call, outcome);
         return;
     }

@@ -6,6 +6,7 @@
 // them only when it has their replies. Until then it can leave out a command that would fail, which
 // then runs by itself.
 
+#include "server/frontend/resp/acts.h"
 #include "server/frontend/resp/call.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/handlers.h"
@@ -25,6 +26,7 @@ struct del_key {
 
 struct del {
     enum del_phase phase;
+    bool awaits_trims;
     struct buffer keys; // struct del_key
     uint32_t keys_count;
     uint32_t key_index;
@@ -87,7 +89,16 @@ static int submit_trims(struct resp_call *call, struct del *del)
     }
     int outcome = err ? err : write_batch_submit(&batch, call, DEL_TRIMMING);
     write_batch_deinit(&batch);
+    del->awaits_trims = outcome == RESP_WAITING;
     return outcome;
+}
+
+static void audit_keys(const struct resp_call *call, const struct del *del,
+                       enum audit_outcome outcome, struct bytes reason)
+{
+    for (uint32_t i = 0; i < del->keys_count; i++) {
+        resp_audit_deletion(call, key_at(del, i)->name, outcome, reason);
+    }
 }
 
 static int del_run(struct resp_call *call)
@@ -119,6 +130,7 @@ static int take_state(struct resp_call *call, struct del *del, const struct sess
         !key_groups_check_right(call, key_at(del, del->key_index)->name)) {
         uint32_t command = key_at(del, del->key_index)->command;
         if (command == 0) {
+            resp_audit_refusal(call);
             return RESP_DONE;
         }
         buffer_clear(&call->reply.buffer);
@@ -158,6 +170,10 @@ static int fail_trims(struct resp_call *call, struct del *del, const struct sess
         return del_run(call);
     }
     if (code != WIRE_UNKNOWN_OUTCOME) {
+        leave_out(del, 1);
+    }
+    audit_keys(call, del, audit_outcome_of(code), item->head.error.text);
+    if (code != WIRE_UNKNOWN_OUTCOME) {
         return write_batch_fail(call, item);
     }
     for (uint32_t i = 0; i <= joined; i++) {
@@ -169,9 +185,11 @@ static int fail_trims(struct resp_call *call, struct del *del, const struct sess
 
 static int take_trims(struct resp_call *call, struct del *del, const struct session_item *item)
 {
+    del->awaits_trims = false;
     if (item->head.kind == REPLY_ERROR) {
         return fail_trims(call, del, item);
     }
+    audit_keys(call, del, AUDIT_DONE, (struct bytes){0});
     for (uint32_t i = 0; i < del->keys_count; i++) {
         key_at(del, i)->had_entries = step_result_at(item->head.numbered.results, i).number > 0;
     }
@@ -220,6 +238,9 @@ static int del_take(struct resp_call *call, uint32_t tag, const struct session_i
 static void del_end(struct resp_call *call)
 {
     struct del *del = call->state;
+    if (del->awaits_trims) {
+        audit_keys(call, del, AUDIT_UNKNOWN, bytes_of_text("the connection has ended"));
+    }
     key_groups_deinit(&del->groups);
     buffer_deinit(&del->keys);
     buffer_deinit(&del->replies);

@@ -5,6 +5,7 @@
 // can be reached.
 
 #include "proto/model/namespace.h"
+#include "server/frontend/resp/acts.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/group_request.h"
@@ -217,6 +218,9 @@ static int take_groups(struct resp_call *call, struct xgroup *state,
                        const struct session_item *item)
 {
     int outcome = key_groups_take(&state->groups, call, item);
+    if (outcome == RESP_DONE && state->subcommand != DELCONSUMER) { // which has been submitted
+        resp_audit_refusal(call);
+    }
     if (outcome != KEY_GROUPS_READY) {
         return outcome;
     }
@@ -238,6 +242,7 @@ static int take_start(struct resp_call *call, struct xgroup *state, const struct
 {
     const struct reply_version *key = key_state_take(call, item);
     if (!key) {
+        resp_audit_refusal(call);
         return RESP_DONE;
     }
     if (key->length == 0 && state->groups.count == 0 && !state->makes_stream) {
@@ -271,7 +276,11 @@ static int take_error(struct resp_call *call, const struct xgroup *state, const 
                          "cluster status`",
                          state->subcommand == CREATE ? "created" : "moved");
     }
-    return error->error.code == WIRE_EXISTS ? fail_busy(call) : resp_fail_with(call, error);
+    int outcome = error->error.code == WIRE_EXISTS ? fail_busy(call) : resp_fail_with(call, error);
+    if (state->phase == PHASE_BARRIER) {
+        resp_audit_refusal(call);
+    }
+    return outcome;
 }
 
 static int take_xgroup(struct resp_call *call, uint32_t tag, const struct session_item *item)

@@ -171,7 +171,7 @@ def refused_tokens_are_logged_with_a_limit_and_without_the_token(folder):
     wrong = "weir_" + "Q" * 43
     log = server.process.stderr
     server.weir("last", env={"WEIR_TOKEN": wrong}, status=1)
-    log.wait_line(r"weir \S+ \S*127\.0\.0\.1\S*: token refused: it was removed")
+    log.wait_line(r": 127\.0\.0\.1:\d+: token refused: it was removed")
     expect_equal(get_events(server, "hunter2"), 401, "status")
     log.wait_line(r"127\.0\.0\.1\S*: token refused: it does not have the form")
     for _ in range(30):

@@ -105,7 +105,7 @@ def deleting_and_creating_again_says_what_goes(folder: str) -> None:
     expect_equal(change(server, *create, "--attr", "a=b", "--dry-run").stdout[:3], "no ")
     made = ask(server, "PUT", "/subscriptions/mail?namespace=/jobs/**&from=end", status=201)
     expect_equal(made.json()["skipped"]["removed"], 3)
-    server.process.stderr.wait_line('"mail" was created by .* remove 3 of them')
+    server.process.stderr.wait_line('subscription-create subscription="mail" .* remove 3 of them')
 
 
 @test
@@ -125,12 +125,16 @@ def resets_and_deletions_are_logged_with_their_token_but_bookmarks_are_not(folde
         redis.call("XGROUP", "CREATE", "key", "group", "$", "MKSTREAM")
         redis.call("AUTH", token)
         redis.call("XGROUP", "DESTROY", "key", "group")
-    server.process.stderr.wait_line('"group@key" was deleted by token "worker"')
-    lines = [line for line in server.process.stderr.lines() if 'subscription "' in line]
+    server.process.stderr.wait_line('subscription-delete subscription="group@key" token="worker"')
+    lines = [
+        line
+        for line in server.process.stderr.lines()
+        if "subscription-reset" in line or "subscription-delete" in line
+    ]
     wanted = (
-        '"mail" was reset by token "worker" at 127.0.0.1:',
-        '"export.a" was reset by a client without a token',
-        '"mail" was deleted by token "worker"',
+        'reset subscription="mail" from="end" token="worker" address="127.0.0.1:',
+        'reset subscription="export.a" from="cursor" token=none',
+        'delete subscription="mail" token="worker"',
     )
     expect(len(lines) == 4 and all(map(str.__contains__, lines, wanted)), "the log", lines)
     expect("skips 6 unfinished jobs" in lines[0], "the count", lines)
@@ -207,7 +211,8 @@ def a_reset_beside_a_producer_loses_no_job_without_yes(folder: str) -> None:
             redis.call("XADD", "/jobs/r", "*", "a", "b")
         said = [result for result in resets.result() if result.status == 0]
     expect(not any("for good" in result.stderr for result in said), "a loss", said)
-    expect("for good" not in "".join(server.process.stderr.lines()), "a loss in the log")
+    logged = [line for line in server.process.stderr.lines() if "outcome=failed" not in line]
+    expect("for good" not in "".join(logged), "a loss in the log")
 
 
 @test
@@ -263,7 +268,7 @@ def a_deletion_reports_only_the_jobs_that_it_gives_up(folder: str) -> None:
         redis.call("XADD", "key", "*", "a", "b")
         server.weir("retention", "set", "key", "--done-by", "group@key", "--yes")
         redis.call("XGROUP", "DESTROY", "key", "group")
-    log.wait_line('"group@key" was deleted .*gives up 1 unfinished job$')
+    log.wait_line('delete subscription="group@key" .*gives up 1 unfinished job"$')
     os.mkdir(f"{folder}/hub")
     hub = Server(f"{folder}/hub")
     link = ("s", "--remote", f"127.0.0.1:{hub.port}", "--send", "/jobs/**")
@@ -272,7 +277,7 @@ def a_deletion_reports_only_the_jobs_that_it_gives_up(folder: str) -> None:
     running.kill()
     set_policy(server, "link.s")
     server.weir("link", "reset", *link, "--send", "/new/**")
-    log.wait_line('"link.s" was deleted [^;]*: a link does this when it replaces its bookmark$')
+    log.wait_line('subscription="link.s" .*"a link does this when it replaces its bookmark"$')
 
 
 @slow_test

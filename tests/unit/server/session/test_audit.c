@@ -1,0 +1,154 @@
+// No kind of request is left out of the audit log by mistake, and no value can break a line.
+
+#include "proto/model/request_type.h"
+#include "server/session/audit_acts.h"
+#include "tests/unit/check_main.h"
+
+// A new kind, or a new sub-kind, fails the test until it is an act or is listed here.
+#define BIT(which) (1u << (which))
+static const struct {
+    size_t which_offset; // 0: the kind has no sub-kinds that are acts
+    unsigned which_count;
+    unsigned not_acts; // a bit for each sub-kind; bit 0 without sub-kinds
+} KINDS[REQUEST_KIND_MAX + 1] = {
+#define NOT_AN_ACT                                                                                 \
+    {                                                                                              \
+        .not_acts = BIT(0)                                                                         \
+    }
+#define SUB_KINDS(member, last, bits)                                                              \
+    {                                                                                              \
+        offsetof(struct request, member.which), (last) + 1, bits                                   \
+    }
+    [REQUEST_HELLO] = NOT_AN_ACT,
+    [REQUEST_PING] = NOT_AN_ACT,
+    [REQUEST_PRODUCE] = NOT_AN_ACT,
+    [REQUEST_SUBSCRIBE] = NOT_AN_ACT,
+    [REQUEST_CREDIT] = NOT_AN_ACT,
+    [REQUEST_STOP] = NOT_AN_ACT,
+    [REQUEST_GET] = NOT_AN_ACT,
+    [REQUEST_LAST] = NOT_AN_ACT,
+    [REQUEST_NEIGHBOR] = NOT_AN_ACT,
+    [REQUEST_NAMESPACES] = NOT_AN_ACT,
+    [REQUEST_STATUS] = NOT_AN_ACT,
+    [REQUEST_ATTACH] = NOT_AN_ACT,
+    [REQUEST_ACK] = NOT_AN_ACT,
+    [REQUEST_NACK] = NOT_AN_ACT,
+    [REQUEST_EXTEND] = NOT_AN_ACT,
+    [REQUEST_NUMBERED] = NOT_AN_ACT,
+    [REQUEST_BARRIER] = NOT_AN_ACT,
+    [REQUEST_VERSION] = NOT_AN_ACT,
+    [REQUEST_PAGE] = NOT_AN_ACT,
+    [REQUEST_TAKE] = NOT_AN_ACT,
+    [REQUEST_SETTLE] = NOT_AN_ACT,
+    [REQUEST_TIMERS] = NOT_AN_ACT,
+    [REQUEST_CLUSTER] =
+        SUB_KINDS(cluster, CLUSTER_UPGRADE, BIT(CLUSTER_STATUS) | BIT(CLUSTER_VERIFY)),
+    [REQUEST_ACCESS] = SUB_KINDS(access, ACCESS_SOCKET, BIT(ACCESS_LIST) | BIT(ACCESS_SOCKET)),
+    [REQUEST_RETENTION] = SUB_KINDS(retention, RETENTION_DELETE, BIT(RETENTION_LIST)),
+    [REQUEST_PARKED] = SUB_KINDS(parked, PARKED_DISCARD, 0),
+    [REQUEST_PENDING] = SUB_KINDS(pending, PENDING_DELETE_HOLDER, BIT(PENDING_DELETE_HOLDER) - 1),
+    [REQUEST_SUBSCRIPTIONS] =
+        SUB_KINDS(subscriptions, SUBSCRIPTIONS_TUNE,
+                  BIT(SUBSCRIPTIONS_LIST) | BIT(SUBSCRIPTIONS_SHOW) | BIT(SUBSCRIPTIONS_FOLLOWER) |
+                      BIT(SUBSCRIPTIONS_REPORT)),
+};
+
+static const char *format(const struct audit_line *line)
+{
+    static char text[AUDIT_LINE_BYTES_MAX + 1];
+    audit_line_format(line, text);
+    return text;
+}
+
+START_TEST(each_request_is_an_act_or_is_listed)
+{
+    for (unsigned kind = 1; kind <= REQUEST_KIND_MAX; kind++) {
+        if (!REQUEST_TYPES[kind].name) {
+            continue;
+        }
+        unsigned count = KINDS[kind].which_offset != 0 ? KINDS[kind].which_count : 1;
+        for (unsigned which = 0; which < count; which++) {
+            struct request request;
+            memset(&request, 0, sizeof request);
+            request.kind = kind;
+            if (KINDS[kind].which_offset != 0) {
+                memcpy((char *)&request + KINDS[kind].which_offset, &which, sizeof which);
+            }
+            const char *act = audit_act_of(&request);
+            ck_assert_msg((act == NULL) == ((KINDS[kind].not_acts & BIT(which)) != 0), "%s, %u",
+                          REQUEST_TYPES[kind].name, which);
+            if (act) {
+                struct audit_line line;
+                audit_act_describe(&request, &line);
+                ck_assert_ptr_nonnull(strstr(format(&line), act));
+            }
+        }
+    }
+}
+END_TEST
+
+START_TEST(dry_runs_are_not_acts)
+{
+    const struct request requests[] = {
+        {.kind = REQUEST_REMOVE, .remove.is_dry_run = true},
+        {.kind = REQUEST_RETENTION, .retention = {.which = RETENTION_SET, .is_dry_run = true}},
+        {.kind = REQUEST_SUBSCRIPTIONS,
+         .subscriptions = {.which = SUBSCRIPTIONS_RESET, .mode = CHANGE_DRY_RUN}},
+    };
+    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
+        ck_assert_ptr_null(audit_act_of(&requests[i]));
+    }
+}
+END_TEST
+
+static void expect_shown(const char *value, const char *wanted)
+{
+    struct audit_line line;
+    audit_line_init(&line, "act");
+    audit_line_add(&line, "key", bytes_of_text(value));
+    ck_assert_str_eq(format(&line) + strlen("act key="), wanted);
+}
+
+#define SECRET "0123456789abcdefghijABCDEFGHIJ-_-_-_-_-_xyz"
+
+START_TEST(values_are_escaped_and_tokens_hidden)
+{
+    expect_shown("", "\"\"");
+    expect_shown("a\" token=\"b\\", "\"a\\\" token=\\\"b\\\\\"");
+    expect_shown("\n\xff\xc3\xa4\xe2\x80\xa8", "\"\\x0a\\xff\xc3\xa4\\xe2\\x80\\xa8\"");
+    expect_shown("no weir_" SECRET ".", "\"no weir_[hidden].\"");
+    expect_shown("/weir_d." SECRET SECRET "/", "\"/weir_[hidden]/\"");
+    expect_shown("weir_orders", "\"weir_orders\"");
+}
+END_TEST
+
+START_TEST(the_longest_values_leave_room_for_all_fields)
+{
+    uint8_t value[4 * AUDIT_VALUE_BYTES_MAX];
+    struct audit_line line;
+    memset(value, '\n', sizeof value);
+    audit_line_init(&line, "act");
+    for (unsigned i = 1; i < AUDIT_FIELDS_MAX; i++) {
+        audit_line_add(&line, "keep_after_done_ms", bytes_of(value, sizeof value));
+    }
+    audit_line_add(&line, "token", bytes_of_text("shop"));
+    const char *text = format(&line);
+    const char *end = "\\x0a\\...\" token=\"shop\"";
+    ck_assert_str_eq(text + strlen(text) - strlen(end), end);
+
+    memset(value, 'n', sizeof value);
+    audit_line_init(&line, "act");
+    audit_line_add(&line, "key", bytes_of(value, NAMESPACE_BYTES_MAX));
+    ck_assert_uint_eq(strlen(format(&line)), strlen("act key=\"\"") + NAMESPACE_BYTES_MAX);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("audit");
+    suite_add(suite, each_request_is_an_act_or_is_listed);
+    suite_add(suite, dry_runs_are_not_acts);
+    suite_add(suite, values_are_escaped_and_tokens_hidden);
+    suite_add(suite, the_longest_values_leave_room_for_all_fields);
+    return check_main(suite);
+}
