@@ -12,6 +12,7 @@ cli_library = static_library(
     'help.c',
     'admin/access.c',
     'admin/access_derive.c',
+    'admin/clients.c',
     'admin/cluster.c',
     'admin/cluster_options.c',
     'admin/cluster_presence.c',

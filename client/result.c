@@ -7,6 +7,7 @@
 #include "client/event_view.h"
 #include "proto/model/access_event.h"
 #include "proto/model/alarm.h"
+#include "proto/model/client_row.h"
 #include "proto/model/cluster_row.h"
 #include "proto/model/follower.h"
 #include "proto/model/follower_names.h"
@@ -136,6 +137,11 @@ static void fill_subscriptions(struct asked *asked)
     }
 }
 
+static bool lists_clients(const struct asked *asked)
+{
+    return asked->request.access.which == ACCESS_CLIENTS;
+}
+
 static void fill_access(struct asked *asked)
 {
     const struct reply_access *access = &asked->reply.access;
@@ -149,6 +155,9 @@ static void fill_access(struct asked *asked)
         .token = has_token ? asked->token_text : NULL,
         .text = view(access->text),
     };
+    if (lists_clients(asked)) { // if the rows are too short, weir_result_client says so
+        (void)!client_rows_begin(&asked->rest, &asked->access.clients_omitted);
+    }
     asked->result.access = &asked->access;
 }
 
@@ -507,13 +516,17 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
     struct bytes rest = asked->rest;
     struct access_event event;
     struct rights rights;
-    if (result->kind != WEIR_RESULT_ACCESS || rest.length == 0) {
+    if (result->kind != WEIR_RESULT_ACCESS || rest.length == 0 || lists_clients(asked)) {
         return WEIR_NOTHING;
     }
     size_t length = rest.length < 4 ? 0 : load_be32(rest.data);
     if (rest.length < 4 || length > rest.length - 4 ||
         access_event_decode(bytes_of(rest.data + 4, length), &event) != 0 ||
-        event.kind != ACCESS_GRANTED || rights_decode(&event.rights, &rights) != 0) {
+        event.kind != ACCESS_GRANTED) {
+        return WEIR_ERR_CORRUPT;
+    }
+    struct access_grant grant = access_grant_of(event.rights);
+    if (rights_decode(&grant.rights, &rights) != 0) {
         return WEIR_ERR_CORRUPT;
     }
     struct buffer *texts = &asked->scratch;
@@ -537,8 +550,31 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
         .may_monitor = rights.may_monitor,
         .may_delegate = rights.may_delegate,
         .expires_ms = event.expires_ms,
+        .connections_max = grant.connections_max,
     };
     *token_out = &asked->token;
+    return 0;
+}
+
+int weir_result_client(const struct weir_result *result, const struct weir_client_usage **usage_out)
+{
+    struct asked *asked = asked_of(result);
+    struct client_row row;
+    if (result->kind != WEIR_RESULT_ACCESS || asked->rest.length == 0 || !lists_clients(asked)) {
+        return WEIR_NOTHING;
+    }
+    if (client_row_next(&asked->rest, &row) != 0) {
+        return WEIR_ERR_CORRUPT;
+    }
+    asked->client_usage = (struct weir_client_usage){
+        .token = view(row.token),
+        .connections = row.connections,
+        .connections_max = row.connections_max,
+        .received_bytes = row.received_bytes,
+        .sent_bytes = row.sent_bytes,
+        .refused = row.refused,
+    };
+    *usage_out = &asked->client_usage;
     return 0;
 }
 

@@ -8,7 +8,8 @@
 static_assert(WEIR_ACCESS_LIST == (int)ACCESS_LIST && WEIR_ACCESS_ADD == (int)ACCESS_ADD &&
                   WEIR_ACCESS_CHANGE == (int)ACCESS_CHANGE &&
                   WEIR_ACCESS_REMOVE == (int)ACCESS_REMOVE && WEIR_ACCESS_ON == (int)ACCESS_ON &&
-                  WEIR_ACCESS_OFF == (int)ACCESS_OFF && WEIR_ACCESS_SOCKET == (int)ACCESS_SOCKET,
+                  WEIR_ACCESS_OFF == (int)ACCESS_OFF && WEIR_ACCESS_SOCKET == (int)ACCESS_SOCKET &&
+                  WEIR_ACCESS_CLIENTS == (int)ACCESS_CLIENTS,
               "kinds pass through");
 static_assert(WEIR_SAME_EXPIRY == ACCESS_SAME_EXPIRY, "and so does this");
 
@@ -26,8 +27,8 @@ static int fill_list(struct rights_draft *draft, struct rights_list *list, const
     return err;
 }
 
-static int keep_rights(struct asked *asked, const struct weir_access_action *action,
-                       struct reason *reason)
+static int encode_rights(const struct weir_access_action *action, struct buffer *out,
+                         struct reason *reason)
 {
     struct rights_draft draft = {.rights = {.is_admin = action->is_admin,
                                             .is_for_url = action->is_for_url,
@@ -35,17 +36,30 @@ static int keep_rights(struct asked *asked, const struct weir_access_action *act
                                             .may_delegate = action->may_delegate != 0},
                                  .is_literal = action->is_literal};
     struct rights *rights = &draft.rights;
-    struct buffer encoded = {0};
     int err = fill_list(&draft, &rights->produce, action->produce, action->produce_count, reason);
     err = err ? err
               : fill_list(&draft, &rights->consume, action->consume, action->consume_count, reason);
     err = err ? err : fill_list(&draft, &rights->read, action->read, action->read_count, reason);
     err = err ? err : fill_list(&draft, &rights->trim, action->trim, action->trim_count, reason);
     err = err ? err : rights_check(rights, reason);
-    err = err ? err : rights_encode(rights, &encoded);
-    err = err ? err : asked_keep(asked, buffer_bytes(&encoded), &asked->request.access.rights);
-    buffer_deinit(&encoded);
+    err = err ? err : rights_encode(rights, out);
     rights_draft_deinit(&draft);
+    return err;
+}
+
+static int keep_grant(struct asked *asked, const struct weir_access_action *action, bool has_rights,
+                      struct reason *reason)
+{
+    struct buffer encoded = {0};
+    uint64_t limit = action->connections_max;
+    int err = has_rights ? encode_rights(action, &encoded, reason) : 0;
+    if (err == 0 && limit != 0) {
+        err = access_limit_append(&encoded, limit == WEIR_UNLIMITED ? 0 : (uint32_t)limit);
+    }
+    if (err == 0 && encoded.length > 0) {
+        err = asked_keep(asked, buffer_bytes(&encoded), &asked->request.access.rights);
+    }
+    buffer_deinit(&encoded);
     return err;
 }
 
@@ -54,13 +68,17 @@ static int check_action(const struct weir_access_action *action, bool has_rights
 {
     bool is_named = action->kind == WEIR_ACCESS_ADD || action->kind == WEIR_ACCESS_CHANGE ||
                     action->kind == WEIR_ACCESS_REMOVE;
-    if (action->kind > WEIR_ACCESS_SOCKET) {
+    if (action->kind > WEIR_ACCESS_CLIENTS) {
         return reason_set(reason, ERR_UNSUPPORTED, "libweir %s does not know this action",
                           WEIR_VERSION);
     }
     if (is_named &&
         !access_name_is_valid(bytes_of_text(action->name ? action->name : ""), reason)) {
         return ERR_INVALID;
+    }
+    if (action->connections_max > UINT32_MAX && action->connections_max != WEIR_UNLIMITED) {
+        return reason_set(reason, ERR_INVALID, "connections_max is at most %u, or WEIR_UNLIMITED",
+                          UINT32_MAX);
     }
     if (action->kind == WEIR_ACCESS_ADD && !has_rights) {
         return reason_set(
@@ -89,11 +107,12 @@ int weir_access(struct weir *weir, const struct weir_access_action *action,
     err = err ? err : asked_new(REQUEST_ACCESS, options, &asked, &reason);
     if (err == 0) {
         struct request_access *request = &asked->request.access;
-        asked->is_once = read.kind != WEIR_ACCESS_LIST && read.kind != WEIR_ACCESS_SOCKET;
+        asked->is_once = read.kind != WEIR_ACCESS_LIST && read.kind != WEIR_ACCESS_SOCKET &&
+                         read.kind != WEIR_ACCESS_CLIENTS;
         request->which = (enum access_request_kind)read.kind;
         request->expires_ms = read.expires_ms;
         err = asked_keep(asked, bytes_of_text(read.name ? read.name : ""), &request->name);
-        err = err || !has_rights ? err : keep_rights(asked, &read, &reason);
+        err = err ? err : keep_grant(asked, &read, has_rights, &reason);
     }
     if (err == 0) {
         err = requests_add(&weir->requests, asked, &ticket, &reason);

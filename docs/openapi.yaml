@@ -1292,6 +1292,11 @@ paths:
           in: query
           description: A duration from now, a time, or never. A new token never expires by default.
           schema: {type: string, examples: [90d, "2099-01-31T10:00:00Z", never]}
+        - &connections
+          name: connections
+          in: query
+          description: The most connections at each node, or unlimited, which is the default.
+          schema: {type: string, pattern: "^([1-9][0-9]{0,8}|unlimited)$", examples: [unlimited, "100"]}
       requestBody: *options
       responses:
         "201":
@@ -1329,6 +1334,25 @@ paths:
       parameters: [*expires]
       requestBody: *options
       responses: *change_responses
+
+  /tokens/{name}/connections:
+    parameters: *token_name
+    put:
+      operationId: setTokenConnections
+      summary: Change a token's limit of connections
+      parameters: [*connections]
+      requestBody: *options
+      responses: *change_responses
+
+  /clients:
+    get:
+      operationId: listClients
+      summary: Show this node's connections and bytes by token. It needs the right to monitor
+      responses:
+        "200":
+          description: The 1,000 busiest tokens, counted since the node's start.
+          content: {application/json: {schema: {$ref: "#/components/schemas/Clients"}}}
+        default: *problem
 
   /status:
     get:
@@ -1920,7 +1944,25 @@ components:
         delegate: {type: boolean}
         admin: {type: boolean}
         url: {type: boolean}
+        connections_max: {type: integer, format: int64}
         expires: {type: [string, "null"], format: date-time}
+    Clients:
+      type: object
+      required: [clients, omitted]
+      properties:
+        clients:
+          type: array
+          items:
+            type: object
+            required: [token, connections, connections_max, received_bytes, sent_bytes, refused]
+            properties:
+              token: {type: string, examples: [shop, (none)]}
+              connections: {type: integer, format: int64}
+              connections_max: {type: [integer, "null"], format: int64}
+              received_bytes: {type: integer, format: int64}
+              sent_bytes: {type: integer, format: int64}
+              refused: {type: integer, format: int64}
+        omitted: {type: integer, format: int64}
     Follower:
       description: A number is null while it is unknown. Later versions may add kinds and states.
       type: object

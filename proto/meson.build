@@ -33,6 +33,7 @@ model_sources = files(
   'model/checkpoint_tail.c',
   'model/chunk.c',
   'model/chunk_prefix.c',
+  'model/client_row.c',
   'model/cluster_row.c',
   'model/derived_token.c',
   'model/error_text.c',

@@ -268,6 +268,7 @@ static int open_node(struct server *server, struct reason *reason)
         .follower_timeout_ms = (uint32_t)server->config->follower_timeout_ms,
         .seed = server->seed,
         .started = now(),
+        .connections_max = config_number(server->config, CONFIG_CONNECTIONS_MAX, server->machine),
         .services_max = server->loops_count,
         .resident_bytes = process_resident_bytes,
     };

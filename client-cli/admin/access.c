@@ -1,5 +1,6 @@
 // Tokens and their rights.
 
+#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -40,7 +41,7 @@ static const struct action actions[] = {
     [WEIR_ACCESS_ADD] = {"add", "NAME RIGHTS [--expires WHEN]",
                          "make a token, and print it, this once"},
     [WEIR_ACCESS_CHANGE] = {"change", "NAME [RIGHTS] [--expires WHEN]",
-                            "replace a token's rights or its expiry, for all who use it"},
+                            "replace a token's rights, expiry or limit, for all who use it"},
     [WEIR_ACCESS_REMOVE] = {"remove", "NAME",
                             "make all nodes refuse a token; this cannot be undone"},
     [WEIR_ACCESS_ON] = {"on", "", "require a token from the clients of all nodes"},
@@ -186,6 +187,14 @@ static void set_expiry(void *input, const char *text, struct option_parser *pars
     options->action.expires_ms = expiry(text, parser);
 }
 
+static void set_limit(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    options->action.connections_max = strcmp(text, "unlimited") == 0
+                                          ? WEIR_UNLIMITED
+                                          : option_number(text, 1, UINT32_MAX, parser);
+}
+
 static const struct option_row rows[] = {
     {"all", 0, NULL, NULL, "Show expired tokens too, as JSON always does",
      AS_FLAG(struct options, shows_expired), .actions = FOR(WEIR_ACCESS_LIST), .is_usual = true},
@@ -210,7 +219,8 @@ static const struct option_row rows[] = {
      .aliases = {"l", "li"}},
     {"connector", 0, "NAME", &rights_group,
      "The same for `weir connect NAME', in " POSITION_FOLDER "/NAME; repeatable",
-     .set = add_connector, .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE)},
+     .set = add_connector, .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE),
+     .aliases = {"conn", "conne", "connec", "connect"}},
     {"literal", 0, NULL, &rights_group,
      "Each NAMES is one namespace, even if it has '*' in it. Use it when a name contains an id "
      "from outside",
@@ -229,6 +239,9 @@ static const struct option_row rows[] = {
     {"expires", 0, "WHEN", &rights_group,
      "When the token expires: 12h, 90d or 2027-01-31; or never (default: never; for derive 10m)",
      .set = set_expiry, .is_usual = true},
+    {"connections", 0, "N", &rights_group,
+     "Refuse more than N connections with this token at each node; or unlimited (the default)",
+     .set = set_limit, .actions = FOR(WEIR_ACCESS_ADD) | FOR(WEIR_ACCESS_CHANGE)},
     {"url", 0, NULL, &rights_group,
      "Pages and webhooks may send the token in a URL (?token=). It must expire, and it either "
      "produces or reads. Every derived token works in URLs",
@@ -294,6 +307,9 @@ static int print_token(struct output *output, const struct weir_token *token)
     err = err != 0 || !token->may_monitor ? err : output_text(output, "  monitor");
     err = err != 0 || !token->may_delegate ? err : output_text(output, "  delegate");
     err = err != 0 || !token->is_for_url ? err : output_text(output, "  in URLs");
+    if (err == 0 && token->connections_max > 0) {
+        err = output_text(output, "  connections %" PRIu64, token->connections_max);
+    }
     return err != 0 ? err : output_text(output, "\n");
 }
 
@@ -321,6 +337,9 @@ static int print_token_json(struct output *output, const struct weir_token *toke
     }
     json_write(&to, token->may_monitor ? ",\"monitor\":true" : "");
     json_write(&to, token->may_delegate ? ",\"delegate\":true" : "");
+    if (token->connections_max > 0) {
+        json_write_format(&to, ",\"connections_max\":%" PRIu64, token->connections_max);
+    }
     json_write_format(&to,
                       ",\"admin\":%s,\"url\":%s,\"expires\":", token->is_admin ? "true" : "false",
                       token->is_for_url ? "true" : "false");

@@ -40,7 +40,7 @@ static int run(struct cli *cli, int argc, char **argv)
 const struct command command_ping = {
     .name = "ping",
     .summary = "measure how long a node takes to answer",
-    .task = TASK_OPERATE,
+    .task = TASK_OTHER,
     .syntax = &ping_syntax,
     .run = run,
 };

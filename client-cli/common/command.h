@@ -56,6 +56,7 @@ extern const struct command command_access;
 extern const struct command command_backup;
 extern const struct command command_bench;
 extern const struct command command_blob;
+extern const struct command command_clients;
 extern const struct command command_cluster;
 extern const struct command command_completion;
 extern const struct command command_consume;

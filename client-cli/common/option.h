@@ -63,7 +63,7 @@ struct option_row {
     uint64_t min, max;
     const struct option_choice *choices; // for VALUE_CUSTOM, only offered by completion
     option_setter *set;                  // runs after the value is stored
-    const char *aliases[3];              // released abbreviations that have become ambiguous
+    const char *aliases[4];              // released abbreviations that have become ambiguous
     const char *label;                   // its name in errors, if that is not --NAME
     enum complete complete;
     uint32_t actions;  // other actions do not show it, and refuse it

@@ -21,10 +21,12 @@ enum weir_access_kind {
     WEIR_ACCESS_REMOVE = 3, // for good
     WEIR_ACCESS_ON = 4,     // from now on, all clients of the cluster need a token
     WEIR_ACCESS_OFF = 5,
-    WEIR_ACCESS_SOCKET = 6, // where the Unix socket of the connected node is
+    WEIR_ACCESS_SOCKET = 6,  // where the Unix socket of the connected node is
+    WEIR_ACCESS_CLIENTS = 7, // that node's connections and bytes by token: weir_result_client
 };
 
 #define WEIR_SAME_EXPIRY UINT64_MAX
+#define WEIR_UNLIMITED UINT64_MAX
 
 struct weir_access_action {
     size_t size;
@@ -50,12 +52,16 @@ struct weir_access_action {
     const char *const *read;
     size_t read_count;
     bool is_literal; // each right is one name as it stands, even "/users/**": for ids from outside
+    // Connections at each node, at most UINT32_MAX, or WEIR_UNLIMITED; 0: as before. A limit needs
+    // format 4, and is refused for an administrator.
+    uint64_t connections_max;
 };
 
 // Asks about tokens, or changes them, on all nodes of the cluster. The client must be an
 // administrator: by its token, or on the node's Unix socket as the node's user or root. Only SOCKET
-// needs no rights, but the same machine. LIST and SOCKET only read. The others are never repeated:
-// their result is WEIR_ERR_CLOSED if the connection was lost before they were sent, and
+// needs no rights, but the same machine, and CLIENTS needs the right to monitor. Nodes up to 1.1.0
+// refuse CLIENTS with WEIR_ERR_UNSUPPORTED. These two and LIST only read. The others are never
+// repeated: their result is WEIR_ERR_CLOSED if the connection was lost before they were sent, and
 // WEIR_ERR_UNKNOWN if it was lost before the answer. WEIR_ERR_DENIED: the client may not do this,
 // or it cannot be done; the text says why.
 WEIR_API int weir_access(struct weir *weir, const struct weir_access_action *action,
@@ -67,6 +73,7 @@ struct weir_access_answer {
     const char *token;      // ADD: the new token, which no later answer has; otherwise NULL
     struct weir_bytes text; // for people: what was done, and which nodes know it. SOCKET: the path;
                             // empty: there is no socket, or the client is on another machine
+    uint64_t clients_omitted; // CLIENTS: tokens beyond the 1,000 busiest
 };
 
 // The rights are written as weir_access takes them without `is_literal`.
@@ -85,11 +92,26 @@ struct weir_token {
     bool may_delegate;
     const struct weir_bytes *read;
     size_t read_count;
+    uint64_t connections_max; // at each node; 0: no limit
 };
 
 // ACCESS, from LIST: takes the next token, like weir_result_event.
 WEIR_API int weir_result_token(const struct weir_result *result,
                                const struct weir_token **token_out) WEIR_MUST_CHECK;
+
+// The use that a token has made of a node since its start, including its derived tokens.
+struct weir_client_usage {
+    struct weir_bytes token; // its name; "(none)" for the clients without a valid token
+    uint64_t connections;
+    uint64_t connections_max; // 0: no limit
+    uint64_t received_bytes;  // by the node
+    uint64_t sent_bytes;
+    uint64_t refused; // connections beyond the limit
+};
+
+// ACCESS, from CLIENTS: takes the next token, like weir_result_event. The busiest comes first.
+WEIR_API int weir_result_client(const struct weir_result *result,
+                                const struct weir_client_usage **usage_out) WEIR_MUST_CHECK;
 
 #ifdef __cplusplus
 }

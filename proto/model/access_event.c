@@ -16,6 +16,9 @@ enum {
     NAME_AT = EXPIRES_AT + 8, // its length, then itself
     FIXED_LENGTH = NAME_AT + 1,
     KEY_TAG = 'k',
+    KEY_PART_LENGTH = 1 + ED25519_KEY_LENGTH,
+    LIMIT_TAG = 'c',
+    LIMIT_PART_LENGTH = 1 + 4,
 };
 
 int access_event_encode(const struct access_event *event, struct buffer *out)
@@ -80,28 +83,54 @@ int access_event_decode(struct bytes data, struct access_event *event_out)
     return 0;
 }
 
-// --- Keys --------------------------------------------------------------------------------------
+// --- Keys and limits ---------------------------------------------------------------------------
 
 int access_key_append(struct buffer *rights, const uint8_t key[ED25519_KEY_LENGTH])
 {
-    uint8_t tagged[1 + ED25519_KEY_LENGTH] = {KEY_TAG};
+    uint8_t tagged[KEY_PART_LENGTH] = {KEY_TAG};
     memcpy(tagged + 1, key, ED25519_KEY_LENGTH);
     return buffer_append(rights, bytes_of(tagged, sizeof tagged));
 }
 
+int access_limit_append(struct buffer *rights, uint32_t connections_max)
+{
+    uint8_t tagged[LIMIT_PART_LENGTH] = {LIMIT_TAG};
+    store_be32(tagged + 1, connections_max);
+    return buffer_append(rights, bytes_of(tagged, sizeof tagged));
+}
+
+// Takes the part with this tag off the front of *rest, and returns its value, or NULL.
+static const uint8_t *take_part(struct bytes *rest, uint8_t tag, size_t length)
+{
+    const uint8_t *at = rest->data;
+    if (rest->length < length || at[0] != tag) {
+        return NULL;
+    }
+    *rest = bytes_of(at + length, rest->length - length);
+    return at + 1;
+}
+
+struct access_grant access_grant_of(struct bytes encoded)
+{
+    struct bytes rest = encoded;
+    struct rights rights;
+    bool has_rights = rights_decode(&rest, &rights) == 0;
+    struct access_grant grant = {.rights = bytes_of(encoded.data, encoded.length - rest.length)};
+    grant.key = has_rights ? take_part(&rest, KEY_TAG, KEY_PART_LENGTH) : NULL;
+    const uint8_t *limit = take_part(&rest, LIMIT_TAG, LIMIT_PART_LENGTH);
+    grant.has_limit = limit != NULL;
+    grant.connections_max = limit ? load_be32(limit) : 0;
+    return rest.length == 0 ? grant : (struct access_grant){.rights = encoded};
+}
+
 const uint8_t *access_event_key(const struct access_event *event)
 {
-    struct bytes rest = event->rights;
-    struct rights rights;
-    bool has_key = rights_decode(&rest, &rights) == 0 && rest.length == 1 + ED25519_KEY_LENGTH &&
-                   rest.data[0] == KEY_TAG;
-    return has_key ? rest.data + 1 : NULL;
+    return access_grant_of(event->rights).key;
 }
 
 struct bytes access_event_rights(const struct access_event *event)
 {
-    size_t key_length = access_event_key(event) ? 1 + ED25519_KEY_LENGTH : 0;
-    return bytes_of(event->rights.data, event->rights.length - key_length);
+    return access_grant_of(event->rights).rights;
 }
 
 // --- Names -------------------------------------------------------------------------------------

@@ -26,7 +26,7 @@ struct access_event {
     struct bytes name;         // GRANTED
     uint8_t hash[HMAC_LENGTH]; // GRANTED: SHA-256 of the token
     uint64_t expires_ms;       // GRANTED; 0: never
-    struct bytes rights;       // GRANTED: rights_encode, then access_key_append or nothing
+    struct bytes rights;       // GRANTED: see struct access_grant
     struct bytes cursor;       // ON: what one must hold to know who may do what; encoded
 };
 
@@ -45,8 +45,22 @@ int access_key_append(struct buffer *rights, const uint8_t key[ED25519_KEY_LENGT
 // with the right to delegate has a key. It keeps the key without that right.
 const uint8_t *access_event_key(const struct access_event *event);
 
-// Returns the event's rights without that key.
+// Returns the event's rights without the key and the limit.
 struct bytes access_event_rights(const struct access_event *event);
+
+// The parts of the rights of an event or a request, in their encoded order. Each may be missing.
+struct access_grant {
+    struct bytes rights; // rights_encode
+    const uint8_t *key;
+    bool has_limit;
+    uint32_t connections_max; // at each node; 0: no limit, and a request removes it
+};
+
+// If the bytes have an unknown part, all of them count as the rights.
+struct access_grant access_grant_of(struct bytes encoded);
+
+// Appends a limit of connections, which comes last. ERR_MEMORY.
+int access_limit_append(struct buffer *rights, uint32_t connections_max) MUST_CHECK;
 
 // Whether a token may have that name; else why not.
 bool access_name_is_valid(struct bytes name, struct reason *reason);

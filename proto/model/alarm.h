@@ -15,6 +15,7 @@
     ROW(ALARM_CLOCK_JUMP, "clock_jump")                                                            \
     ROW(ALARM_CLOCK_SKEW, "clock_skew")                                                            \
     ROW(ALARM_CLUSTER_FAILED, "cluster_failed")                                                    \
+    ROW(ALARM_CONNECTIONS, "connections")                                                          \
     ROW(ALARM_COPY, "copy")                                                                        \
     ROW(ALARM_COUNTER_FROM_NOWHERE, "counter_from_nowhere")                                        \
     ROW(ALARM_COUNTER_JUMP, "counter_jump")                                                        \

@@ -417,7 +417,8 @@ enum access_request_kind {
     ACCESS_REMOVE = 3, // name
     ACCESS_ON = 4,     // from now on a token is needed
     ACCESS_OFF = 5,
-    ACCESS_SOCKET = 6, // where this node's Unix socket is; needs no rights, but the same machine
+    ACCESS_SOCKET = 6,  // where this node's Unix socket is; needs no rights, but the same machine
+    ACCESS_CLIENTS = 7, // this node's connections and bytes by token; needs the right to monitor
 };
 
 #define ACCESS_SAME_EXPIRY UINT64_MAX
@@ -425,7 +426,7 @@ enum access_request_kind {
 struct request_access {
     enum access_request_kind which;
     struct bytes name;   // 1 to 64 of [A-Za-z0-9._-]; to be checked
-    struct bytes rights; // as encoded (rights_encode); to be checked
+    struct bytes rights; // rights, a limit, or both (struct access_grant); to be checked
     uint64_t expires_ms; // UTC; 0: never
 };
 

@@ -585,7 +585,7 @@ static uint32_t unpack_subscriptions_tail(struct unpack *unpack, uint32_t more,
 static void unpack_access(struct unpack *unpack, struct request_access *access)
 {
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > ACCESS_SOCKET) {
+    if (which > ACCESS_CLIENTS) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }

@@ -162,15 +162,32 @@ static bool next_named(const struct cluster *cluster, const struct request_acces
                               : access_fold_next_named(fold, request->name, next, event_out);
 }
 
-// Makes of a token what the request says; what it does not name stays.
-static void change_token(const struct request_access *request, struct access_event *token)
+// Sets the token's expiry, and returns its parts, as the request changes them. The parts that the
+// request does not name stay.
+static struct access_grant change_token(const struct request_access *request,
+                                        struct access_event *token)
 {
-    if (request->rights.length > 0) {
-        token->rights = request->rights;
+    struct access_grant grant = access_grant_of(token->rights);
+    struct access_grant asked = access_grant_of(request->rights);
+    if (asked.rights.length > 0) {
+        grant.rights = asked.rights;
+    }
+    if (asked.has_limit) {
+        grant.connections_max = asked.connections_max;
     }
     if (request->expires_ms != ACCESS_SAME_EXPIRY) {
         token->expires_ms = request->expires_ms;
     }
+    return grant;
+}
+
+// ERR_MEMORY.
+static int encode_grant(const struct access_grant *grant, struct buffer *out)
+{
+    if (buffer_append(out, grant->rights) || (grant->key && access_key_append(out, grant->key))) {
+        return ERR_MEMORY;
+    }
+    return grant->connections_max > 0 ? access_limit_append(out, grant->connections_max) : 0;
 }
 
 static enum wire_error check_token(const struct cluster *cluster,
@@ -197,12 +214,15 @@ static enum wire_error check_token(const struct cluster *cluster,
     if (request->which == ACCESS_REMOVE) {
         return 0;
     }
-    bool has_key = access_event_key(&token) != NULL;
-    token.rights = access_event_rights(&token);
-    change_token(request, &token);
-    if (rights_decode(&token.rights, &rights) || token.rights.length > 0) {
+    struct access_grant grant = change_token(request, &token);
+    if (rights_decode(&grant.rights, &rights) || grant.rights.length > 0 ||
+        access_grant_of(request->rights).key) {
         reason_set(reason, 0, "these rights are not valid, or of a newer version of weir");
-    } else if (rights.may_delegate && !is_new && !has_key) {
+    } else if (rights.is_admin && grant.connections_max > 0) {
+        reason_set(reason, 0,
+                   "an administrator's token cannot have a limit of connections: use --connections "
+                   "unlimited, or fewer rights");
+    } else if (rights.may_delegate && !is_new && !grant.key) {
         reason_set(reason, 0,
                    "this token has no key to delegate with, because it was not added with "
                    "--delegate: add a new token");
@@ -270,12 +290,9 @@ static void note_dropped(struct access_change *change, const struct access_event
 static int add_token(struct access_change *change, struct access_event event, const uint8_t *key)
 {
     struct buffer rights = {0};
-    event.rights = access_event_rights(&event);
-    change_token(&change->call->request.access, &event);
-    int err = buffer_append(&rights, event.rights);
-    if (err == 0 && key) {
-        err = access_key_append(&rights, key);
-    }
+    struct access_grant grant = change_token(&change->call->request.access, &event);
+    grant.key = key;
+    int err = encode_grant(&grant, &rights);
     if (err == 0) {
         event.rights = buffer_bytes(&rights);
         err = add_event(change, &event);
@@ -581,9 +598,12 @@ static int append_rows(const struct cluster *cluster, struct buffer *rows)
         size_t before = rows->length;
         uint8_t length[4] = {0};
         memset(event.hash, 0, sizeof event.hash);
-        event.rights = access_event_rights(&event);
+        struct access_grant grant = access_grant_of(event.rights);
+        grant.key = NULL;
+        event.rights = (struct bytes){0}; // they end the row
         err = buffer_append(rows, bytes_of(length, sizeof length));
         err = err ? err : access_event_encode(&event, rows);
+        err = err ? err : encode_grant(&grant, rows);
         if (err == 0) {
             store_be32(rows->data + before, (uint32_t)(rows->length - before - sizeof length));
         }

@@ -4,8 +4,10 @@
 // otherwise see the members behave differently.
 //
 // The features of queues are different: an older coordinator would deliver events that it must not.
-// They need format 4, which keeps such a node out of the cluster.
+// They need format 4, which keeps such a node out of the cluster. So does a token's limit of
+// connections: an older member would ignore it, and not find the key that precedes it.
 
+#include "proto/model/access_event.h"
 #include "proto/model/rights.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
@@ -57,10 +59,14 @@ static bool has_alternatives(const struct subscription_definition *definition)
 }
 
 // Returns NULL if the request uses none. The session itself refuses a NACK that parks.
-static const char *queue_feature_of(const struct request *request)
+static const char *format_4_feature_of(const struct request *request)
 {
     const struct request_subscriptions *about = &request->subscriptions;
     bool is_about = request->kind == REQUEST_SUBSCRIPTIONS;
+    if (request->kind == REQUEST_ACCESS &&
+        access_grant_of(request->access.rights).connections_max > 0) {
+        return "a limit of connections";
+    }
     if (request->kind == REQUEST_SETTLE && request->settle.which == SETTLE_PARK) {
         return "parking at once";
     }
@@ -77,12 +83,12 @@ static const char *queue_feature_of(const struct request *request)
 bool version_gate_refuses(const struct cluster *cluster, const struct request *request,
                           struct reason *why)
 {
-    const char *queue_feature = queue_feature_of(request);
-    if (queue_feature && atomic_load(&cluster->node->view.format) < FORMAT_TIMERS) {
+    const char *format_4_feature = format_4_feature_of(request);
+    if (format_4_feature && atomic_load(&cluster->node->view.format) < FORMAT_TIMERS) {
         reason_set(why, 0,
                    "nothing was changed: %s needs format 4; upgrade all members, and run `weir "
                    "cluster upgrade`",
-                   queue_feature);
+                   format_4_feature);
         return true;
     }
     const struct gated_feature feature = feature_of(cluster, request);

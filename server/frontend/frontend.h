@@ -9,8 +9,16 @@
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
 #include "server/session/service.h"
+#include "server/session/token_place.h"
 
 struct frontend;
+
+// The clients for which a full node has places beyond connections_max.
+enum reserved_for {
+    RESERVED_FOR_ADMIN,   // the native protocol, with a token that has --admin
+    RESERVED_FOR_MONITOR, // the same with --monitor
+    RESERVED_FOR_SCRAPE,  // one HTTP request
+};
 
 struct frontend_config {
     struct service *service;
@@ -22,6 +30,10 @@ struct frontend_config {
     bool has_tls;          // FRONTEND_PEER: wants_tls may be true
     const char *refusal;   // the answer to a hello, before the end; NULL: welcome
     const char *no_place;  // why the node is too busy for anything but one probe; NULL: it is not
+
+    // Only with `no_place`: moves the connection to a reserved place. Returns false if none is
+    // free.
+    bool (*take_reserved_place)(void *owner, enum reserved_for client);
 
     // Of a type that the front end defines; they outlive the connection. NULL: its defaults.
     const void *settings;
@@ -88,7 +100,9 @@ struct frontend_ops {
 // Implementations embed this as their first member.
 struct frontend {
     const struct frontend_ops *ops;
-    const char *why; // the connection ends, for the log; NULL: the error's text
+    const char *why;          // the connection ends, for the log; NULL: the error's text
+    struct token_place place; // of a client; net counts the bytes
+    bool is_beyond_limit;     // of its token, so it ends; that is logged already
 };
 
 extern const struct frontend_ops FRONTEND_NATIVE;

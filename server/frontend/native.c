@@ -25,6 +25,7 @@ enum {
     TLS_FIRST_BYTE = 0x16,
     HELLO_DEADLINE_MS = 10000,
     FRAME_DEADLINE_MS = 30000, // without a further byte
+    RESERVED_IDLE_MS = 10000,  // without a request, in a reserved place
     PROGRESS_EVERY_MS = 1000,
     ANSWERS_DEADLINE_MS = 10000, // for the requests before a frame that was refused
     ENVELOPE_BYTES_MAX = 32,     // of a message up to its id
@@ -43,7 +44,10 @@ struct native {
     struct session *session;
     const char *peer_name; // may be NULL
     const char *refusal;   // NULL: welcome
-    const char *no_place;  // likewise
+    const char *no_place;  // likewise; after the hello, the connection has a reserved place
+    bool (*take_reserved_place)(void *owner, enum reserved_for client);
+    void *owner;
+    struct instant served_at; // in a reserved place: when it last had a request, other than a ping
     struct output output;
     uint64_t sent;  // bytes of it
     bool has_clock; // the first tick has told the time
@@ -83,12 +87,15 @@ static int native_open(const struct frontend_config *config, struct frontend **f
     native->peer_name = config->peer_name;
     native->refusal = config->refusal;
     native->no_place = config->no_place;
+    native->take_reserved_place = config->take_reserved_place;
+    native->owner = config->owner;
     // The token comes with the hello.
     int err = frontend_open_session(config, PROTOCOL_NATIVE, bytes_of(NULL, 0), &native->session);
     if (err) {
         free(native);
         return err;
     }
+    (void)token_place_move(&native->frontend.place, config->service, NULL, 0);
     *frontend_out = &native->frontend;
     return 0;
 }
@@ -97,6 +104,7 @@ static void native_close(struct frontend *frontend)
 {
     struct native *native = native_of(frontend);
     session_close(native->session);
+    token_place_leave(&frontend->place);
     output_deinit(&native->output);
     free(native);
 }
@@ -208,6 +216,10 @@ static size_t native_peek(struct frontend *frontend, struct iovec *out, size_t m
     while (native->failure == 0 && native->output.bytes < OUTPUT_BATCH_BYTES &&
            session_take(native->session, &item)) {
         session_count_sent(native->session, &item);
+        if (native->no_place != NULL && item.head.kind != REPLY_PONG &&
+            item.head.kind != REPLY_ERROR) {
+            native->served_at = service_now(native->service);
+        }
         native->failure = send_item(native, &item);
         if (item.end_out) {
             *item.end_out = native->sent + native->output.bytes;
@@ -268,14 +280,45 @@ static void name_client(struct native *native, struct bytes name)
     session_set_client(native->session, text.text);
 }
 
+static bool find_reserved_place(struct native *native)
+{
+    const struct session *session = native->session;
+    if (!session_valid_token(session) || !session_may_monitor(session)) {
+        return false;
+    }
+    native->served_at = service_now(native->service);
+    return native->take_reserved_place(native->owner, session_rights(session) ? RESERVED_FOR_MONITOR
+                                                                              : RESERVED_FOR_ADMIN);
+}
+
+// Ends the connection if the node or the client's token has no place for it.
+static int claim_places(struct native *native, uint64_t id)
+{
+    struct reason why;
+    if (native->no_place != NULL && !find_reserved_place(native)) {
+        return end_with(native, id, WIRE_BUSY, ERR_BUSY, native->no_place);
+    }
+    if (!session_take_place(native->session, &native->frontend.place, &why)) {
+        native->frontend.is_beyond_limit = true;
+        return end_with(native, id, WIRE_BUSY, ERR_BUSY, why.text);
+    }
+    return 0;
+}
+
+// Whether a reserved place is closed to the request, because it moves events, and may do so for
+// long.
+static bool is_client_work(const struct request *request)
+{
+    return request->kind == REQUEST_PRODUCE || request->kind == REQUEST_NUMBERED ||
+           request->kind == REQUEST_SUBSCRIBE || request->kind == REQUEST_ATTACH ||
+           request->kind == REQUEST_TAKE || request->kind == REQUEST_STRAND;
+}
+
 static int take_hello(struct native *native, const struct request *request)
 {
     const struct request_hello *hello = &request->hello;
     if (native->refusal != NULL) {
         return end_with(native, request->id, WIRE_NEEDS_TLS, ERR_DENIED, native->refusal);
-    }
-    if (native->no_place != NULL) {
-        return end_with(native, request->id, WIRE_BUSY, ERR_BUSY, native->no_place);
     }
     if (hello->version_max < PROTOCOL_VERSION_MIN || hello->version_min > PROTOCOL_VERSION_MAX ||
         hello->version_min > hello->version_max) {
@@ -290,7 +333,7 @@ static int take_hello(struct native *native, const struct request *request)
     name_client(native, hello->client_name);
     session_set_features(native->session, hello->features & SERVER_FEATURES);
     native->failure = session_set_token(native->session, hello->token);
-    if (native->failure != 0) {
+    if (native->failure != 0 || claim_places(native, request->id) != 0) {
         return native->failure;
     }
     struct session_item item = {0};
@@ -320,6 +363,11 @@ static int take_request(struct native *native, const struct request *request, st
     if (request->kind == REQUEST_HELLO) {
         return session_refuse(native->session, request->id, WIRE_INVALID_ARGUMENT,
                               "hello was already sent: it can only be the first message");
+    }
+    if (native->no_place != NULL && is_client_work(request)) {
+        // Like a node that is not ready: clients know that nothing was done, and use another node.
+        enum wire_error code = request->kind == REQUEST_ATTACH ? WIRE_REFUSED : WIRE_BUSY;
+        return session_refuse(native->session, request->id, code, native->no_place);
     }
     return session_submit(native->session, request, now);
 }
@@ -507,6 +555,13 @@ static struct instant half_deadline(const struct native *native)
     return instant_add(native->half_grew_at, duration_ms(FRAME_DEADLINE_MS));
 }
 
+static struct instant reserved_deadline(const struct native *native)
+{
+    return native->no_place != NULL && native->has_hello
+               ? instant_add(native->served_at, duration_ms(RESERVED_IDLE_MS))
+               : INSTANT_NEVER;
+}
+
 static bool has_just_lost_access(const struct native *native)
 {
     const struct denial *denial = native->had_access ? session_denial(native->session) : NULL;
@@ -533,6 +588,7 @@ static struct instant native_deadline(const struct frontend *frontend)
     if (!native->has_hello || (session_denial(native->session) && !is_owed_answers(native))) {
         deadline = instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS));
     }
+    deadline = instant_earlier(deadline, reserved_deadline(native));
     return native->is_half ? instant_earlier(deadline, half_deadline(native)) : deadline;
 }
 
@@ -563,6 +619,12 @@ static int native_tick(struct frontend *frontend, struct instant now)
     if (denial && !is_owed_answers(native) &&
         instant_reached(instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS)), now)) {
         return end_with(native, 0, denial->code, ERR_DENIED, denial->text);
+    }
+    if (instant_reached(reserved_deadline(native), now)) {
+        if (native_is_idle(frontend)) {
+            return end_with(native, 0, WIRE_BUSY, ERR_BUSY, native->no_place);
+        }
+        native->served_at = now;
     }
     if (native->is_half && instant_reached(half_deadline(native), now)) {
         return end_with(native, 0, WIRE_MALFORMED, ERR_TIMEOUT,

@@ -26,6 +26,7 @@
 #include "server/frontend/frontend.h"
 #include "server/net/address.h"
 #include "server/net/net_state.h"
+#include "server/net/places.h"
 #include "server/net/vanished.h"
 #include "server/session/service.h"
 
@@ -33,6 +34,7 @@ enum {
     GREETING_MS = 10000,
     SPARE_MS = 3000,        // a connection keeps a spare place for so long at most,
     SPARE_CROWDED_MS = 200, // and for so long while others wait for one
+    SCRAPE_MS = 10000,      // in PLACE_SCRAPE
     ENDING_MS = 3000,
     LINGERING_MS = 1000,
     LINGERING_AT_STOP_MS = LINGERING_MS - SHUTDOWN_GRACE_MS, // counted from the end of the grace
@@ -242,6 +244,7 @@ void connection_attach(struct connection *connection, struct loop *loop, struct 
             loop->net->config.has_administrators && net_address_is_owner(connection->fd),
         .has_tls = connection->is_peer && loop->net->config.tls_links != NULL,
         .no_place = connection->place == PLACE_SPARE ? loop->net->no_place.text : NULL,
+        .take_reserved_place = places_take_reserved,
         .refusal = connection_refusal(connection),
         .settings = settings_of(&loop->net->config, connection->ops),
     };
@@ -371,7 +374,8 @@ static void arm(struct connection *connection)
 {
     struct loop *loop = connection->loop;
     struct instant due = deadline(connection);
-    if (connection->place == PLACE_SPARE && connection->state != CONNECTION_DEAD) {
+    bool is_brief = connection->place == PLACE_SPARE || connection->place == PLACE_SCRAPE;
+    if (is_brief && connection->state != CONNECTION_DEAD) {
         due = instant_earlier(due, instant_add(loop->now, duration_ms(SPARE_CROWDED_MS)));
     }
     if (loop->is_shutting_down && connection->state != CONNECTION_DEAD &&
@@ -388,9 +392,13 @@ static void arm(struct connection *connection)
     connection->armed = due;
 }
 
-static bool must_leave_spare_place(const struct connection *connection)
+static bool must_leave_place(const struct connection *connection)
 {
     const struct loop *loop = connection->loop;
+    if (connection->place == PLACE_SCRAPE) {
+        return instant_reached(instant_add(connection->spare_since, duration_ms(SCRAPE_MS)),
+                               loop->now);
+    }
     bool is_crowded = atomic_load_explicit(&loop->net->is_crowded, memory_order_relaxed);
     struct duration allowed = duration_ms(is_crowded ? SPARE_CROWDED_MS : SPARE_MS);
     return connection->place == PLACE_SPARE &&
@@ -412,7 +420,7 @@ void connection_on_timer(struct connection *connection)
 {
     connection->armed = INSTANT_NEVER;
     connection_touch(connection);
-    if (must_leave_spare_place(connection)) {
+    if (must_leave_place(connection)) {
         connection_kill(connection);
         return;
     }
@@ -493,6 +501,7 @@ static bool send_some(struct connection *connection, size_t *sent_out)
         if (sent > 0) {
             frontend->ops->sent(frontend, (size_t)sent);
             service_count_sent(loop->service, frontend->ops->protocol, (size_t)sent);
+            token_place_count(&frontend->place, 0, (size_t)sent);
             *sent_out += (size_t)sent;
         }
         if (tls != NULL ? tls_is_blocked(tls) : sent < 0 ? errno == EAGAIN : (size_t)sent < total) {

@@ -30,6 +30,10 @@ enum connection_place {
     PLACE_CLIENT, // connections_max
     PLACE_OWNER,  // beyond it: root and the node's own user, through a Unix socket
     PLACE_SPARE,  // beyond it, for a moment: a peer may stay, a probe is answered, others are told
+    // Any loop may move a connection from a spare place to one of these.
+    PLACE_ADMIN,   // only RESERVED_FOR_ADMIN
+    PLACE_MONITOR, // RESERVED_FOR_MONITOR, and administrators when their own places are taken
+    PLACE_SCRAPE,  // RESERVED_FOR_SCRAPE
     PLACES,
 };
 
@@ -56,7 +60,7 @@ struct connection {
     struct instant armed;       // when timer fires; may be earlier than what is due
     struct instant look_at;     // whether the other machine is there
     struct instant end_by;      // GREETING, SECURING, ENDING, LINGERING: dies then
-    struct instant spare_since; // PLACE_SPARE: when it was accepted
+    struct instant spare_since; // PLACE_SPARE, PLACE_SCRAPE: when it was accepted
     struct inbox inbox;
     struct upload upload;
     struct silent_entry silent;

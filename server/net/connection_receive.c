@@ -67,11 +67,13 @@ static size_t feed_some(struct connection *connection, struct bytes bytes, size_
         int err = frontend->ops->feed(frontend, rest, connection->loop->now, &taken, wanted_out);
         assert(taken <= rest.length);
         service_count_received(connection->loop->service, frontend->ops->protocol, taken);
+        token_place_count(&frontend->place, taken, 0);
         done += taken;
         if (err < 0) {
-            // Why a link with a peer ends is said by those who end it, and net_refuse_client has
-            // said that there is no place.
-            bool is_said = connection->is_peer || connection->place == PLACE_SPARE;
+            // Why a link with a peer ends is said by those who end it. Refusals for lack of a place
+            // are logged with a rate limit.
+            bool is_said = connection->is_peer || connection->place == PLACE_SPARE ||
+                           frontend->is_beyond_limit;
             loop_log(connection->loop, is_said ? LOG_DEBUG : LOG_INFO, "%s: connection ended: %s",
                      connection->peer_name, frontend->why ? frontend->why : err_text(err));
             connection_end(connection, true);
@@ -104,6 +106,7 @@ static void show_progress(struct connection *connection)
                                               connection->loop->now, &taken, &wanted);
     if (taken > 0) {
         service_count_received(connection->loop->service, connection->ops->protocol, taken);
+        token_place_count(&connection->frontend->place, taken, 0);
         consume_inbox(connection, taken);
     }
     if (err < 0) {

@@ -14,6 +14,7 @@
 // The sender of a dropped SYN is refused when it repeats it.
 #include "server/net/listener.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/filter.h>
@@ -32,14 +33,13 @@
 #include "server/net/address.h"
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
+#include "server/net/places.h"
 
 enum {
     PAUSE_MS = 100,
     CROWDED_PAUSE_MS = 5,
     PLACE_WAIT_MS =
         500, // for a loop to close a silent connection; a stuck one must not stop accepts
-    OWNER_CONNECTIONS_MAX = 16,
-    SPARE_CONNECTIONS_MAX = 64,
     ACCEPTS_PER_TURN = 64,
     CLOSING_US_MIN = 1000,
     CLOSING_US_MAX = 250 * 1000,
@@ -102,20 +102,17 @@ static bool accept_failed(struct listeners *listeners)
     return true; // the connection itself is at fault, and gone
 }
 
-// Only this thread takes places, so one that is free stays so.
+// Only this thread takes the places up to PLACE_SPARE, so one that is free stays so.
 static bool is_free(const struct net *net, enum connection_place place)
 {
-    const uint64_t max[PLACES] = {
-        [PLACE_CLIENT] = net->config.connections_max,
-        [PLACE_OWNER] = OWNER_CONNECTIONS_MAX,
-        [PLACE_SPARE] = SPARE_CONNECTIONS_MAX,
-    };
-    return atomic_load_explicit(&net->places_taken[place], memory_order_relaxed) < max[place];
+    assert(place <= PLACE_SPARE);
+    return atomic_load_explicit(&net->places_taken[place], memory_order_relaxed) <
+           places_max(net, place);
 }
 
 static bool find_place(const struct net *net, bool is_owner, enum connection_place *place_out)
 {
-    for (enum connection_place place = 0; place < PLACES; place++) {
+    for (enum connection_place place = 0; place <= PLACE_SPARE; place++) {
         if (is_free(net, place) && (place != PLACE_OWNER || is_owner)) {
             *place_out = place;
             return true;

@@ -19,6 +19,7 @@
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/token_log.h"
+#include "server/session/token_place.h"
 #include "server/session/token_table.h"
 
 static const struct rights NO_RIGHTS;
@@ -187,6 +188,40 @@ static void judge(struct session *session)
     }
 }
 
+const struct token_table *access_tokens(const struct access *access)
+{
+    return &access->tokens;
+}
+
+const struct access_token *session_valid_token(const struct session *session)
+{
+    const struct access *access = session->service->access;
+    if (!access || session->denied) {
+        return NULL;
+    }
+    if (session->derived) {
+        return token_table_find_maker(&access->tokens, session->derived->token.maker);
+    }
+    return session->has_token ? find_token(access, session->token_hash) : NULL;
+}
+
+bool session_take_place(struct session *session, struct token_place *place, struct reason *why_out)
+{
+    const struct access_token *token = session_valid_token(session);
+    uint32_t limit = token && !session->is_admin ? token->connections_max : 0;
+    if (token_place_move(place, session->service, token, limit)) {
+        session->place = place;
+        return true;
+    }
+    assert(token);
+    reason_set(why_out, ERR_BUSY,
+               "token \"%.*s\" has its maximum of %u connections at this node: close some, or ask "
+               "an administrator to raise it (weir access change --connections)",
+               (int)token->name.length, (const char *)token->name.data, limit);
+    token_log_excess(session->service, session->address, why_out->text);
+    return false;
+}
+
 static void log_unknown_token(const struct session *session)
 {
     struct reason why = {.text = "it was removed, has expired or is of another cluster"};
@@ -206,6 +241,9 @@ bool session_look_up(struct session *session)
     const struct rights *before = session->rights;
     const struct denial *denied_before = session->denied;
     judge(session);
+    if (session->place) { // a limit applies only to new connections
+        (void)token_place_move(session->place, session->service, session_valid_token(session), 0);
+    }
     if (session->denied == &UNKNOWN_TOKEN && denied_before != &UNKNOWN_TOKEN) {
         log_unknown_token(session);
     }
@@ -268,11 +306,6 @@ void session_set_administrator(struct session *session)
 bool access_is_closed(const struct access *access)
 {
     return access && access->is_closed;
-}
-
-const struct token_table *access_tokens(const struct access *access)
-{
-    return &access->tokens;
 }
 
 bool service_is_open(const struct service *service)
@@ -351,6 +384,7 @@ const struct denial *access_refuses(const struct session *session, const struct 
         WIRE_DENIED, "a derived token cannot use durable subscriptions: use an ordinary token"};
     enum request_permission permission = request_type_of(request->kind)->permission;
     bool is_monitoring =
+        (request->kind == REQUEST_ACCESS && request->access.which == ACCESS_CLIENTS) ||
         (request->kind == REQUEST_RETENTION && request->retention.which == RETENTION_LIST) ||
         (request->kind == REQUEST_CLUSTER && request->cluster.which == CLUSTER_STATUS);
     bool is_socket_path = request->kind == REQUEST_ACCESS && request->access.which == ACCESS_SOCKET;

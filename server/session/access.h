@@ -8,9 +8,11 @@
 #include "proto/model/request.h"
 #include "proto/model/rights.h"
 
+struct access_token;
 struct node;
 struct service;
 struct session;
+struct token_table;
 
 // What the events of access amount to at that time counts in the node from now on: wakes every
 // loop, whose sessions have it from their next turn on. `is_on`: who gives no token may do nothing.
@@ -28,13 +30,15 @@ const struct rights *session_rights(const struct session *session);
 // The name of the session's token, which must be valid. It lives as long as the rights.
 struct bytes session_token_name(const struct session *session);
 
+// Returns the session's token, or the maker of its derived token. NULL: it has no valid token.
+const struct access_token *session_valid_token(const struct session *session);
+
 // Sets the client's address, for the log. It is copied, and may be cut.
 void session_set_address(struct session *session, const char *address);
 
 // --- For the service ---------------------------------------------------------------------------
 
 struct access;
-struct token_table;
 void access_unref(struct access *access);           // NULL is fine
 bool access_is_closed(const struct access *access); // see node_set_access; NULL: it is not
 const struct token_table *access_tokens(const struct access *access);

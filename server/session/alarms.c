@@ -68,6 +68,20 @@ static void check_reads(const struct node *node, struct alarm_set *set)
     }
 }
 
+// Silent connections give way to new clients, so they do not count. The text has no current count,
+// because members tell each other every change of an alarm.
+static void check_connections(const struct node *node, struct alarm_set *set)
+{
+    uint64_t max = node->connections_max;
+    if (max > 0 && node_connections(node) >= max - max / 10) {
+        alarm_raise(set, ALARM_CONNECTIONS, 0,
+                    "clients hold at least 90%% of this node's %llu connections: find their tokens "
+                    "with `weir clients`, and limit those with `weir access change NAME "
+                    "--connections N`, or raise connections_max",
+                    (unsigned long long)max);
+    }
+}
+
 // The caller holds why_lock.
 static int append_published(const struct node *node, struct buffer *out)
 {
@@ -87,6 +101,7 @@ int alarms_list(const struct service *service, struct buffer *out)
     struct alarm_set set = {0};
     check_writes(service, &set);
     check_reads(node, &set);
+    check_connections(node, &set);
     buffer_clear(out);
     int err = alarm_append_lines(&set, out);
     if (err != 0) {

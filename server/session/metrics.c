@@ -31,6 +31,7 @@ void metrics_read(struct service *service, struct node_metrics *metrics_out)
     struct store_status store;
     store_status(node->store, &store);
     *metrics_out = (struct node_metrics){
+        .connections_max = node->connections_max,
         .syncs = store.syncs,
         .commit_ms = store_commit_ms(node->store),
         .disk_reserve_bytes = store.reserve_bytes,

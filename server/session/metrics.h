@@ -28,6 +28,7 @@ struct loop_metrics {
 // The sums of all loops, and the numbers of the log that a status does not have.
 struct node_metrics {
     uint64_t connections[PROTOCOLS_COUNT];
+    uint64_t connections_max;
     uint64_t events_received[PROTOCOLS_COUNT];
     uint64_t events_sent[PROTOCOLS_COUNT];
     uint64_t bytes_received[PROTOCOLS_COUNT];

@@ -8,6 +8,7 @@
 
 #include "server/session/access.h"
 #include "server/session/service.h"
+#include "server/session/token_usage.h"
 #include "storage/store.h"
 
 #define READER_BYTES_DEFAULT (64 * MIB)
@@ -22,13 +23,16 @@ int node_new(const struct node_config *config, struct node **node_out)
     }
     node->store = config->store;
     node->services = calloc(config->services_max, sizeof(struct service *));
-    if (!node->services || node_become(node, config->identity)) {
+    node->tokenless = token_usage_new();
+    if (!node->services || !node->tokenless || node_become(node, config->identity)) {
+        token_usage_unref(node->tokenless);
         free(node->services);
         free(node);
         return ERR_MEMORY;
     }
     node->data_bytes_max = config->data_bytes_max;
     node->compress = config->compress;
+    node->connections_max = config->connections_max;
     node->append_bytes_max = config->append_bytes_max > 0 ? config->append_bytes_max : UINT64_MAX;
     node->step_budget.bytes_max =
         config->reader_bytes_max > 0 ? config->reader_bytes_max : READER_BYTES_DEFAULT;
@@ -69,6 +73,7 @@ void node_free(struct node *node)
     reported_end_deinit(&node->reported_end);
     buffer_deinit(&node->cluster_alarms);
     access_unref(node->access);
+    token_usage_unref(node->tokenless);
     free(node->services);
     free(node);
 }

@@ -25,6 +25,7 @@ struct access;
 struct mailbox;
 struct service;
 struct store;
+struct token_usage;
 
 struct node_counters {
     struct loop_metrics metrics;
@@ -48,6 +49,8 @@ struct node {
     uint64_t data_bytes_max;
     uint64_t append_bytes_max;
     bool compress;
+    uint64_t connections_max;      // as in node_config
+    struct token_usage *tokenless; // of the clients without a valid token
     // Of produces of all sessions that are not answered. Those that may wait for a cursor or for
     // other nodes, [true], have a budget of their own, so that they hold up no others.
     atomic_uint_fast64_t append_bytes[2];
@@ -70,6 +73,7 @@ struct node {
     struct alarm_set alarms;          // under why_lock: raised by threads other than the loops
     struct buffer cluster_alarms;     // under why_lock: lines, without the last newline
     struct token_log token_log;       // under why_lock
+    struct token_log excess_log;      // under why_lock: connections beyond a token's limit
     struct token_log audit_of_tokens; // under why_lock: refused acts of clients with a valid token
     struct token_log audit_of_others; // under why_lock
     struct refusals refusals;         // under why_lock

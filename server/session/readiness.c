@@ -26,7 +26,8 @@ bool readiness_has_caught_up(const struct service *service)
 // the events that it needs, and waits for them.
 static bool needs_whole_log(const struct request *request)
 {
-    if (request->kind == REQUEST_ACCESS && request->access.which == ACCESS_SOCKET) {
+    if (request->kind == REQUEST_ACCESS &&
+        (request->access.which == ACCESS_SOCKET || request->access.which == ACCESS_CLIENTS)) {
         return false;
     }
     return !request_type_of(request->kind)->is_served_early &&

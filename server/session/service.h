@@ -26,6 +26,7 @@ struct uuid;
 struct session;
 struct store;
 struct identity;
+struct token_place;
 
 // What all services of a node share; written before the loops start, then only the counters.
 struct node;
@@ -42,6 +43,7 @@ struct node_config {
     uint32_t follower_timeout_ms;    // 0: the default
     uint64_t seed;                   // for keyed hashes
     struct instant started;
+    uint64_t connections_max;         // of clients, for the alarm; 0: no limit
     uint32_t services_max;            // loops
     uint64_t (*resident_bytes)(void); // of the process, for the status; may be NULL
 };
@@ -103,6 +105,11 @@ int session_set_token(struct session *session, struct bytes token) MUST_CHECK;
 // The same for the bytes of a derived token, on a session without a token. Call
 // session_check_expiry before each request. ERR_INVALID: they are not a derived token. ERR_MEMORY.
 int session_set_derived_token(struct session *session, struct bytes token) MUST_CHECK;
+
+// Counts the client's connection for its token, also after changes of access. The place must
+// outlive session_close. Returns false, with the text for the client, if the token has its maximum
+// of connections: the front end then refuses the client, and closes the connection.
+bool session_take_place(struct session *session, struct token_place *place, struct reason *why_out);
 
 // Returns the bytes of the client's derived token; empty: it has none.
 struct bytes session_derived_token(const struct session *session);

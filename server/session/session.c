@@ -120,6 +120,9 @@ static size_t answer_bytes(const struct answer *answer)
     if (answer->kind == REPLY_TAKEN) {
         return answer->call->letter.length;
     }
+    if (answer->kind == REPLY_ACCESS) {
+        return answer->call->rows.length;
+    }
     return answer->kind == REPLY_NAMESPACES ? answer->rows.length : 0;
 }
 

@@ -91,6 +91,7 @@ struct session {
     char token_name[ACCESS_NAME_BYTES_MAX + 1]; // or its maker's; kept if it ends; empty: unknown
     uint64_t token_expires_ms;                  // of the token with that name
     struct derived_access *derived;             // the client's token if it is a derived one; owned
+    struct token_place *place;                  // of its connection; NULL until session_take_place
 
     uint32_t in_flight; // appends and reads in the store
 

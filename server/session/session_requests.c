@@ -7,6 +7,7 @@
 #include "server/session/access.h"
 #include "server/session/ask.h"
 #include "server/session/audit.h"
+#include "server/session/client_list.h"
 #include "server/session/consumer.h"
 #include "server/session/derived_access.h"
 #include "server/session/numbered.h"
@@ -103,7 +104,11 @@ static void submit_admitted(struct session *session, const struct request *reque
         consumer_ack(session, request);
         return;
     case HANDLER_FIRST_LOOP:
-        ask_submit(session, request);
+        if (request->kind == REQUEST_ACCESS && request->access.which == ACCESS_CLIENTS) {
+            client_list_answer(session, request);
+        } else {
+            ask_submit(session, request);
+        }
         return;
     case HANDLER_NUMBERED:
         numbered_submit(session, request);

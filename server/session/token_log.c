@@ -33,12 +33,12 @@ uint32_t token_log_take_line(struct service *service, struct token_log *log, uin
     return line;
 }
 
-void token_log_refusal(struct service *service, const char *client, const char *why)
+static void log_refusal(struct service *service, struct token_log *log, const char *client,
+                        const char *why)
 {
     const struct node_env *env = &service->env;
     uint64_t suppressed = 0;
-    uint32_t line = token_log_take_line(service, &service->node->token_log,
-                                        TOKEN_LOG_LINES_PER_MINUTE, &suppressed);
+    uint32_t line = token_log_take_line(service, log, TOKEN_LOG_LINES_PER_MINUTE, &suppressed);
     if (line == 0) {
         return;
     }
@@ -49,4 +49,14 @@ void token_log_refusal(struct service *service, const char *client, const char *
         snprintf(note, sizeof note, " (further refusals in this minute are only counted)");
     }
     env->log(env->context, LOG_WARNING, "node", "%s: token refused: %s%s", client, why, note);
+}
+
+void token_log_refusal(struct service *service, const char *client, const char *why)
+{
+    log_refusal(service, &service->node->token_log, client, why);
+}
+
+void token_log_excess(struct service *service, const char *client, const char *why)
+{
+    log_refusal(service, &service->node->excess_log, client, why);
 }

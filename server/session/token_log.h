@@ -23,3 +23,6 @@ uint32_t token_log_take_line(struct service *service, struct token_log *log, uin
 
 // `client` is its address, and `why` the fault of its token. The service's own thread.
 void token_log_refusal(struct service *service, const char *client, const char *why);
+
+// The same for a connection beyond its token's limit. These lines have a rate limit of their own.
+void token_log_excess(struct service *service, const char *client, const char *why);

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
+#include "server/session/token_usage.h"
 
 enum { CHILDREN_COUNT = 16, LEAF_DEPTH = 4 }; // 65,536 leaves
 
@@ -24,8 +25,10 @@ struct token_node {
 
 // --- Tokens ------------------------------------------------------------------------------------
 
-// Sets *token_out to NULL if the rights are of a newer version. ERR_MEMORY.
-static int token_new(const struct access_entry *entry, struct access_token **token_out)
+// Sets *token_out to NULL if the rights are of a newer version. `earlier` is the token before a
+// change, or NULL. ERR_MEMORY.
+static int token_new(const struct access_entry *entry, const struct access_token *earlier,
+                     struct access_token **token_out)
 {
     struct access_event event = {0};
     struct access_token *token = malloc(sizeof *token + entry->data.length);
@@ -41,11 +44,18 @@ static int token_new(const struct access_entry *entry, struct access_token **tok
         free(token);
         return 0;
     }
+    token->usage = earlier ? token_usage_ref(earlier->usage) : token_usage_new();
+    if (!token->usage) {
+        free(token);
+        return ERR_MEMORY;
+    }
+    struct access_grant grant = access_grant_of(event.rights);
     atomic_init(&token->references, 1);
     token->id = entry->id;
     token->expires_ms = entry->expires_ms != 0 ? entry->expires_ms : UINT64_MAX;
     token->name = event.name;
-    token->key = token->rights.may_delegate ? access_event_key(&event) : NULL;
+    token->key = token->rights.may_delegate ? grant.key : NULL;
+    token->connections_max = grant.connections_max;
     memcpy(token->hash, event.hash, sizeof token->hash);
     *token_out = token;
     return 0;
@@ -65,6 +75,7 @@ static bool drop_reference(atomic_uint *references)
 static void token_unref(struct access_token *token)
 {
     if (drop_reference(&token->references)) {
+        token_usage_unref(token->usage);
         free(token);
     }
 }
@@ -258,7 +269,7 @@ static int add_if_valid(struct token_table *table, const struct token_table *bef
     if (token && bytes_equal(token->data, buffer_bytes(&entry->data))) {
         add_reference(&token->references);
     } else {
-        err = token_new(entry, &token);
+        err = token_new(entry, token, &token);
     }
     if (!token) {
         return err;

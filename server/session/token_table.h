@@ -7,6 +7,8 @@
 #include "proto/model/rights.h"
 #include "server/session/expired_tokens.h"
 
+struct token_usage;
+
 // A decoded token. It lives as long as any table that has it.
 struct access_token {
     _Atomic unsigned references;
@@ -15,7 +17,9 @@ struct access_token {
     uint64_t expires_ms;       // UINT64_MAX: never
     struct bytes data;         // of its event, which follows the struct
     struct bytes name;
-    const uint8_t *key; // for derived tokens, in `data`; NULL: it may not delegate
+    const uint8_t *key;        // for derived tokens, in `data`; NULL: it may not delegate
+    uint32_t connections_max;  // at each node; 0: no limit
+    struct token_usage *usage; // a reference, shared with earlier versions of the token
     struct rights rights;
 };
 

@@ -109,6 +109,7 @@ TABLE = {
         "server/cluster/peer.h",
         "server/session/access.h",
         "server/session/audit.h",
+        "server/session/client_list.h",
         "server/session/metrics.h",
         "server/session/produce_room.h",
         "server/session/readiness.h",
@@ -117,6 +118,7 @@ TABLE = {
         "server/session/subscription/kept.h",
         "server/session/token_expiry.h",
         "server/session/token_log.h",
+        "server/session/token_place.h",
         "server/turn.h",
     ],
     "server/net": BASE

@@ -37,6 +37,7 @@ unit_tests += {
       'alarm',
       'block',
       'chunk',
+      'client_row',
       'cluster_row',
       'event',
       'event_id',

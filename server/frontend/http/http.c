@@ -42,6 +42,7 @@ static int http_open(const struct frontend_config *config, struct frontend **fro
     http->frontend.ops = &FRONTEND_HTTP;
     http->config = *config;
     http->settings = config->settings != NULL ? config->settings : &defaults;
+    (void)token_place_move(&http->frontend.place, config->service, NULL, 0);
     *frontend_out = &http->frontend;
     return 0;
 }
@@ -61,6 +62,7 @@ static void http_close(struct frontend *frontend)
     count_request(http, false);
     http_end_route(http);
     http_close_session(http);
+    token_place_leave(&frontend->place);
     buffer_deinit(&http->headers);
     buffer_deinit(&http->out);
     free(http);
@@ -198,19 +200,46 @@ static int judge_length(struct http *http, struct http_request *request)
                                (unsigned long long)head->length, (unsigned long long)max);
 }
 
+static bool is_scrape(const struct http *http, const struct http_request *request)
+{
+    const struct http_head *head = &request->head;
+    struct bytes path = request->target.raw_path;
+    return (bytes_are(path, "/metrics") || bytes_are(path, "/clients")) && head->length == 0 &&
+           !head->is_chunked && session_may_monitor(http->session);
+}
+
+// Refuses a request that has passed the gate, if the node or its token has no place for it.
+static int claim_http_places(struct http *http, const struct http_request *request)
+{
+    const struct frontend_config *config = &http->config;
+    struct reason why;
+    if (config->no_place != NULL && !http_is_probe(request) &&
+        !(is_scrape(http, request) &&
+          config->take_reserved_place(config->owner, RESERVED_FOR_SCRAPE))) {
+        http_answer_error(http, WIRE_BUSY, bytes_of_text(config->no_place));
+        return HTTP_ANSWERED;
+    }
+    if (!session_take_place(http->session, &http->frontend.place, &why)) {
+        http->keeps_alive = false;
+        http_answer_error(http, WIRE_BUSY, bytes_of_text(why.text));
+        return HTTP_ANSWERED;
+    }
+    return 0;
+}
+
 // Judges the request by its head; `is_all`: its body is here, too. Answered unless it may go on.
 static int admit_head(struct http *http, struct http_request *request, bool is_all)
 {
     struct http_head *head = &request->head;
-    const char *no_place = http->config.no_place;
-    head->keeps_alive &= no_place == NULL;
+    head->keeps_alive &= http->config.no_place == NULL;
     // What comes behind a refused request whose body is under way could be taken for the next one.
     http->keeps_alive = is_all && head->keeps_alive;
     service_adopt_access(http->config.service);
     int err = http_gate(http, request);
-    if (err == 0 && no_place != NULL && !http_is_probe(request)) {
-        http_answer_error(http, WIRE_BUSY, bytes_of_text(no_place));
-        return HTTP_ANSWERED;
+    if (err == 0) {
+        err = claim_http_places(http, request);
+    } else if (http->session != NULL && session_denial(http->session) != NULL) {
+        (void)token_place_move(&http->frontend.place, http->config.service, NULL, 0);
     }
     if (err != 0 || is_all) {
         return err;

@@ -14,11 +14,12 @@
 #include "proto/text/status_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/routes.h"
+#include "server/session/client_list.h"
 #include "server/session/metrics.h"
 #include "server/session/readiness.h"
 #include "server/session/token_expiry.h"
 
-enum { FIRST_LOOP_WAIT_MS = 2000 };
+enum { FIRST_LOOP_WAIT_MS = 2000, USED_TOKENS_MAX = 100 };
 
 struct scrape {
     unsigned replies_awaited;
@@ -176,6 +177,8 @@ static void put_traffic(struct json_writer *to, const struct node_metrics *metri
     static const struct family syncs = {"weir_sync_duration_seconds", "histogram",
                                         "Time to write and sync one commit."};
     put_by_protocol(to, "weir_connections", "gauge", metrics->connections, "Open connections.");
+    put_gauge(to, "weir_connections_max", metrics->connections_max,
+              "Connections that clients may have (connections_max).");
     put_by_protocol(to, "weir_events_received_total", "counter", metrics->events_received,
                     "Events that this node received and stored.");
     put_by_protocol(to, "weir_events_sent_total", "counter", metrics->events_sent,
@@ -287,6 +290,56 @@ static void put_alarms(struct json_writer *to, struct bytes alarms)
         unsigned count = count_alarms(alarms, bytes_of_text(code));
         json_write_format(to, "weir_alarms{code=\"%s\"} %u\n", code, count);
     }
+}
+
+// --- Use by token ------------------------------------------------------------------------------
+
+static const struct client_family {
+    struct family family;
+    size_t offset; // of the value in struct client_row
+} CLIENT_FAMILIES[] = {
+    {{"weir_token_connections", "gauge", "Open connections of the token."},
+     offsetof(struct client_row, connections)},
+    {{"weir_token_connections_max", "gauge", "The token's limit of connections, if it has one."},
+     offsetof(struct client_row, connections_max)},
+    {{"weir_token_received_bytes_total", "counter", "Bytes received from the token's clients."},
+     offsetof(struct client_row, received_bytes)},
+    {{"weir_token_sent_bytes_total", "counter", "Bytes sent to the token's clients."},
+     offsetof(struct client_row, sent_bytes)},
+    {{"weir_token_connections_refused_total", "counter", "Connections beyond the token's limit."},
+     offsetof(struct client_row, refused)},
+};
+
+static void put_client_family(struct json_writer *to, const struct client_family *column,
+                              const struct client_list *list)
+{
+    put_family(to, &column->family);
+    for (size_t i = 0; i < list->count; i++) {
+        uint64_t value;
+        memcpy(&value, (const char *)&list->rows[i] + column->offset, sizeof value);
+        if (value == 0 && column->offset == offsetof(struct client_row, connections_max)) {
+            continue;
+        }
+        json_write_format(to, "%s{token=", column->family.name);
+        put_label_value(to, list->rows[i].token);
+        json_write(to, "}");
+        put_value(to, value, false);
+    }
+}
+
+static void put_clients(struct json_writer *to, const struct service *service)
+{
+    struct client_list list;
+    if (client_list_init(&list, service, USED_TOKENS_MAX) != 0) {
+        to->err = ERR_MEMORY;
+        return;
+    }
+    for (size_t i = 0; i < sizeof CLIENT_FAMILIES / sizeof *CLIENT_FAMILIES; i++) {
+        put_client_family(to, &CLIENT_FAMILIES[i], &list);
+    }
+    put_gauge(to, "weir_tokens_omitted", list.omitted,
+              "Tokens that were used, but are not reported.");
+    client_list_deinit(&list);
 }
 
 // --- The cluster -------------------------------------------------------------------------------
@@ -504,6 +557,7 @@ void http_metrics_begin(struct http *http)
               "Whether the thread that runs the cluster answered this scrape in time.");
     put_alarms(&to, metrics.status.alarms);
     put_traffic(&to, &metrics);
+    put_clients(&to, http->config.service);
     put_storage(&to, &metrics);
     put_timers(&to, &metrics);
     put_token_expiries(&to, http->config.service);

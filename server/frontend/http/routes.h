@@ -95,12 +95,17 @@ int http_tokens(struct http *http, struct http_request *request);
 void http_tokens_take(struct http *http, struct session_item *item);
 void http_tokens_end(struct http *http);
 
-// tokens.c: /tokens/NAME, its /rights and its /expiry
+// tokens.c: /tokens/NAME, its /rights, /expiry and /connections
 int http_token_add(struct http *http, struct http_request *request);
 int http_token_set_rights(struct http *http, struct http_request *request);
 int http_token_set_expiry(struct http *http, struct http_request *request);
+int http_token_set_limit(struct http *http, struct http_request *request);
 int http_token_remove(struct http *http, struct http_request *request);
 void http_token_take(struct http *http, struct session_item *item);
+
+// clients.c: GET /clients
+int http_clients(struct http *http, struct http_request *request);
+void http_clients_take(struct http *http, struct session_item *item);
 
 // metrics.c: GET /metrics
 int http_metrics(struct http *http, struct http_request *request);

@@ -111,6 +111,10 @@ static void write_token(struct json_writer *to, const struct access_event *token
     write_flag(to, "delegate", rights.may_delegate);
     write_flag(to, "admin", rights.is_admin);
     write_flag(to, "url", rights.is_for_url);
+    uint32_t limit = access_grant_of(token->rights).connections_max;
+    if (limit > 0) {
+        json_write_format(to, ",\"connections_max\":%u", limit);
+    }
     if (token->expires_ms == 0) {
         json_write(to, ",\"expires\":null}");
         return;

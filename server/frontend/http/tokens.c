@@ -1,6 +1,8 @@
-// /tokens/NAME: adds, changes and removes a token. Rights and expiry have a route each: in a body,
-// an empty list or null counts as absent, so one route could not tell "none" from "as before".
+// /tokens/NAME: adds, changes and removes a token. Rights, expiry and limit have a route each: in a
+// body, an empty list or null counts as absent, so one route could not tell "none" from "as
+// before".
 
+#include "proto/model/access_event.h"
 #include "proto/model/rights_text.h"
 #include "proto/model/token.h"
 #include "server/frontend/http/answer.h"
@@ -77,6 +79,22 @@ static int read_rights(struct http *http, struct http_target *target, struct rig
     return rights_encode(rights, encoded);
 }
 
+// Leaves *limit_out as it is if the parameter is missing. "unlimited" gives 0.
+static int read_limit(struct http *http, struct http_target *target, uint64_t *limit_out)
+{
+    const struct http_parameter *given = http_parameter_find(target, "connections");
+    if (given == NULL || http_is_number(given->value, 1, UINT32_MAX, limit_out)) {
+        return 0;
+    }
+    if (bytes_are(given->value, "unlimited")) {
+        *limit_out = 0;
+        return 0;
+    }
+    return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                               "connections must be a number from 1 to %u, or unlimited",
+                               UINT32_MAX);
+}
+
 // The service checks the name. A valid name needs no percent-encoding.
 static int submit_access(struct http *http, const struct http_request *asked,
                          struct request_access access)
@@ -87,13 +105,17 @@ static int submit_access(struct http *http, const struct http_request *asked,
     return session_submit(http->session, &request, asked->now);
 }
 
+// A limit of 0 is left out.
 static int submit_rights(struct http *http, struct http_request *asked,
-                         struct request_access access)
+                         struct request_access access, uint32_t limit)
 {
     struct buffer rights = {0};
     struct rights_draft draft = {0};
     int err = read_rights(http, &asked->target, &draft, &rights);
     rights_draft_deinit(&draft);
+    if (err == 0 && limit > 0) {
+        err = access_limit_append(&rights, limit);
+    }
     if (err == 0) {
         access.rights = buffer_bytes(&rights);
         err = submit_access(http, asked, access);
@@ -109,14 +131,18 @@ int http_token_add(struct http *http, struct http_request *asked)
     if (err == 0) {
         err = http_expiry_read(http, &asked->target, "expires", &access.expires_ms);
     }
-    return err != 0 ? err : submit_rights(http, asked, access);
+    uint64_t limit = 0;
+    if (err == 0) {
+        err = read_limit(http, &asked->target, &limit);
+    }
+    return err != 0 ? err : submit_rights(http, asked, access, (uint32_t)limit);
 }
 
 int http_token_set_rights(struct http *http, struct http_request *asked)
 {
     const struct request_access access = {.which = ACCESS_CHANGE, .expires_ms = ACCESS_SAME_EXPIRY};
     int err = http_body_parameters_read(http, asked, NULL, NULL);
-    return err != 0 ? err : submit_rights(http, asked, access);
+    return err != 0 ? err : submit_rights(http, asked, access, 0);
 }
 
 int http_token_set_expiry(struct http *http, struct http_request *asked)
@@ -135,6 +161,35 @@ int http_token_set_expiry(struct http *http, struct http_request *asked)
                                    "expires=never");
     }
     return err != 0 ? err : submit_access(http, asked, access);
+}
+
+int http_token_set_limit(struct http *http, struct http_request *asked)
+{
+    uint64_t limit = UINT64_MAX;
+    int err = http_body_parameters_read(http, asked, NULL, NULL);
+    if (err == 0) {
+        err = read_limit(http, &asked->target, &limit);
+    }
+    if (err == 0) {
+        err = http_parameters_end(http, &asked->target);
+    }
+    if (err != 0) {
+        return err;
+    }
+    if (limit == UINT64_MAX) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "say how many connections the token may have at each node: "
+                                   "connections=100 or connections=unlimited");
+    }
+    struct request_access access = {.which = ACCESS_CHANGE, .expires_ms = ACCESS_SAME_EXPIRY};
+    struct buffer encoded = {0};
+    err = access_limit_append(&encoded, (uint32_t)limit);
+    if (err == 0) {
+        access.rights = buffer_bytes(&encoded);
+        err = submit_access(http, asked, access);
+    }
+    buffer_deinit(&encoded);
+    return err;
 }
 
 int http_token_remove(struct http *http, struct http_request *asked)

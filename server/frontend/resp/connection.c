@@ -89,6 +89,7 @@ static void resp_close(struct frontend *frontend)
     count_writes(connection);
     budget_charge(resp, 0);
     session_close(resp->session);
+    token_place_leave(&frontend->place);
     buffer_deinit(&resp->name);
     resp_reply_deinit(&resp->answers);
     resp_reply_deinit(&connection->out);

@@ -7,8 +7,9 @@
 
 enum { RESP_NAME_BYTES_MAX = 1024 };
 
-// Returns true if the connection now has the token. Otherwise the call has its error.
-static bool accept_token(struct resp_call *call, struct bytes given)
+// Returns RESP_WAITING if the connection now has the token. Otherwise it returns the outcome of the
+// call, which has its error.
+static int accept_token(struct resp_call *call, struct bytes given)
 {
     struct resp *resp = call->resp;
     char text[TOKEN_TEXT_LENGTH + 1] = "";
@@ -20,18 +21,14 @@ static bool accept_token(struct resp_call *call, struct bytes given)
     if (token_parse(text, token, &reason) != 0) {
         const char *client = resp->config.peer_name != NULL ? resp->config.peer_name : "";
         token_log_refusal(resp->config.service, client, "it does not have the form of a token");
-        resp_fail(call, "WRONGPASS the password must be a weir token: %s", reason.text);
-        return false;
+        return resp_fail(call, "WRONGPASS the password must be a weir token: %s", reason.text);
     }
-    const struct denial *denial = NULL;
-    int err = resp_use_token(resp, bytes_of(token, sizeof token), &denial);
-    if (err == ERR_DENIED) {
-        resp_fail(call, "%s %s", denial->code == WIRE_DENIED ? "WRONGPASS" : "LOADING",
-                  denial->text);
-    } else if (err != 0) {
-        resp_fail(call, "OOM " TEXT_NO_MEMORY);
+    int err = resp_use_token(resp, bytes_of(token, sizeof token), &reason);
+    if (err == 0) {
+        return RESP_WAITING;
     }
-    return err == 0;
+    int outcome = resp_fail(call, "%s", err == ERR_MEMORY ? "OOM " TEXT_NO_MEMORY : reason.text);
+    return err == ERR_BUSY ? RESP_CLOSE : outcome;
 }
 
 // Returns true if the name is valid. Otherwise the call has its error.
@@ -63,9 +60,11 @@ static int run_auth(struct resp_call *call)
     if (call->args_count > 3) {
         return resp_fail_syntax(call);
     }
-    if (accept_token(call, call->args[call->args_count - 1])) {
-        resp_write_ok(&call->reply);
+    int outcome = accept_token(call, call->args[call->args_count - 1]);
+    if (outcome != RESP_WAITING) {
+        return outcome;
     }
+    resp_write_ok(&call->reply);
     return RESP_DONE;
 }
 
@@ -116,9 +115,12 @@ static int run_hello(struct resp_call *call)
                              RESP_SHOWN(call->args[i]));
         }
     }
-    if ((name != NULL && !check_name(call, *name)) ||
-        (token != NULL && !accept_token(call, *token))) {
+    if (name != NULL && !check_name(call, *name)) {
         return RESP_DONE;
+    }
+    int outcome = token != NULL ? accept_token(call, *token) : RESP_WAITING;
+    if (outcome != RESP_WAITING) {
+        return outcome;
     }
     if (session_denial(resp->session) != NULL) {
         return resp_fail_denied(call);

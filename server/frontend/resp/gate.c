@@ -3,6 +3,8 @@
 #include "server/frontend/resp/resp.h"
 #include "server/session/readiness.h"
 
+#define TEXT_NO_PLACE "ERR max number of clients reached: "
+
 // Returns why the node's configuration keeps the client out, or NULL.
 static const char *denial_of(const struct resp *resp)
 {
@@ -30,8 +32,7 @@ bool resp_gate_refuses(const struct resp *resp, struct reason *error_out)
         return true;
     }
     if (resp->config.no_place != NULL) {
-        reason_set(error_out, ERR_BUSY, "ERR max number of clients reached: %s",
-                   resp->config.no_place);
+        reason_set(error_out, ERR_BUSY, TEXT_NO_PLACE "%s", resp->config.no_place);
         return true;
     }
     return false;
@@ -74,17 +75,24 @@ void resp_drop_listener(struct resp *resp)
     }
 }
 
-int resp_use_token(struct resp *resp, struct bytes token, const struct denial **denial_out)
+int resp_use_token(struct resp *resp, struct bytes token, struct reason *error_out)
 {
     struct session *session;
     int err = frontend_open_session(&resp->config, PROTOCOL_RESP, token, &session);
     if (err != 0) {
         return err;
     }
-    if (token.length > 0 && session_denial(session) != NULL) {
-        *denial_out = session_denial(session);
+    const struct denial *denial = token.length > 0 ? session_denial(session) : NULL;
+    struct reason why;
+    if (denial != NULL) {
+        err = reason_set(error_out, ERR_DENIED, "%s %s",
+                         denial->code == WIRE_DENIED ? "WRONGPASS" : "LOADING", denial->text);
+    } else if (!session_take_place(session, &resp->frontend.place, &why)) {
+        err = reason_set(error_out, ERR_BUSY, TEXT_NO_PLACE "%s", why.text);
+    }
+    if (err != 0) {
         session_close(session);
-        return ERR_DENIED;
+        return err;
     }
     session_set_features(session, FEATURE_NUMBERS | FEATURE_GONE);
     session_ignore_gaps(session);

@@ -186,10 +186,10 @@ bool resp_gate_refuses(const struct resp *resp, struct reason *error_out);
 int resp_gate(struct resp_call *call);
 
 // Replaces the session by one with this token, or without a token if it is empty. Drops the
-// listener. If the node does not accept the token, the old session stays, and it returns ERR_DENIED
-// with the reason in *denial_out. ERR_MEMORY.
-int resp_use_token(struct resp *resp, struct bytes token,
-                   const struct denial **denial_out) MUST_CHECK;
+// listener. If the node does not accept the token, the old session stays, and it returns
+// ERR_DENIED, or ERR_BUSY for a token at its limit of connections, with the client's error.
+// ERR_MEMORY.
+int resp_use_token(struct resp *resp, struct bytes token, struct reason *error_out) MUST_CHECK;
 
 // Frees resp->listener, if there is one.
 void resp_drop_listener(struct resp *resp);

@@ -288,7 +288,7 @@ ROWS = EVENTS + TIMERS + SETTINGS + POSITIONS + COPIES + LINKS + CONNECTORS + ME
 HARMLESS = {
     "only reads": """
         weir get, weir last, weir trace, weir namespaces, weir status, weir ping, weir help,
-        weir version,
+        weir version, weir clients,
         weir followers, weir top, weir run list, weir timers list, weir timers show,
         weir completion, weir blob get, weir subscriptions list, weir subscriptions show,
         weir retention list, weir cluster status, weir cluster verify, weir access list,
@@ -308,6 +308,7 @@ HARMLESS = {
     "keeps the position and all jobs": "weir subscriptions set, PATCH /subscriptions/{name}",
     "moves only subscriptions of its own": "weir bench, weir run serve",
     "keeps all tokens, and the other command undoes it": "weir access on, weir access off",
+    "closes no connection": "PUT /tokens/{name}/connections",
     "concerns only the connection": """
         DISCARD, PING, P, HELLO, AUTH, QUIT, RESET, ECHO, SELECT, READONLY, READWRITE, CLIENT""",
 }

@@ -104,7 +104,7 @@ def the_first_examples_work_at_a_node(folder: str) -> None:
     for page in (
         "produce,consume,last,namespaces,transact,blob put,subscriptions create,"
         "subscriptions list,subscriptions reset,subscriptions retry,subscriptions replay,status,"
-        "followers,ping,cluster status,cluster verify,retention list,export,access add,"
+        "clients,followers,ping,cluster status,cluster verify,retention list,export,access add,"
         "access change,access list,access remove,help,version,completion"
     ).split(","):
         line = section(run_weir(*page.split(), "-h").stdout, "Examples")[0]

@@ -162,7 +162,9 @@ def try_parameters(server, method, path, operation, samples):
             query.setdefault("namespace", "/food/eggs")
         if path == "/retention" and method != "GET":
             query.setdefault("pattern", "/logs/**")
-        if path.startswith("/tokens/") and method != "DELETE":
+        if path.endswith("/connections"):
+            query.setdefault("connections", "9")
+        elif path.startswith("/tokens/") and method != "DELETE":
             query.setdefault(*(("expires", "1d") if "expiry" in path else ("consume", "/a")))
         answer = send(server, method, f"{target}?{urlencode(query)}", body)
         return answer.json()["detail"] if answer.status == 400 else ""
@@ -340,6 +342,8 @@ def work(call):
 def manage(call):
     call("POST", "/tokens/shop?produce=/a&consume=/a&trim=/a&expires=1d", status=201)
     call("PUT", "/tokens/shop/expiry?expires=2d")
+    call("PUT", "/tokens/shop/connections?connections=9")
+    call("GET", "/clients")
     call("GET", "/tokens")
     call("PUT", "/tokens/shop/rights?monitor")
     call("GET", "/tokens", headers=DOCUMENT)

@@ -50,8 +50,8 @@ static const struct {
     {&command_cluster,
      "c|a f|orce he|lp ho|st i|nsecure o|utput po|rt q|uiet s|ocket tl|s to|ken-file u|sage "
      "verb|ose vers|ion w|ait y|es"},
-    {&command_access, "a|dmin ca| co|nsume e|xpires he|lp ho|st i|nsecure l|ink o|utput po|rt "
-                      "prod|uce q|uiet s|ocket "
+    {&command_access, "a|dmin ca| conn|ector co|nsume e|xpires he|lp ho|st i|nsecure l|ink "
+                      "o|utput po|rt prod|uce q|uiet s|ocket "
                       "tl|s to|ken-file ur|l us|age verb|ose vers|ion"},
     {&command_retention, "k|eep"},
     {&command_backup,

@@ -25,6 +25,7 @@ NEEDED_PARAMETERS = {
     "PUT /retention": {"pattern": "/logs/**", "age": "1d", "done-by": ["mail"]},
     "POST /tokens/.*|PUT .*/rights": {"produce": ["/a"]},
     "PUT .*/expiry": {"expires": "1d"},
+    "PUT .*/connections": {"connections": "9"},
 }
 # Refusals that depend on the rest of the request, on the node's state, or on values that it makes.
 OTHER_RULES = (

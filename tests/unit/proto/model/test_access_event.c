@@ -2,6 +2,7 @@
 
 #include "proto/model/access_event.h"
 
+#include "proto/model/rights.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/sample_bytes.h"
 
@@ -130,6 +131,34 @@ START_TEST(names_are_short_words)
 }
 END_TEST
 
+START_TEST(a_grant_is_split_into_the_parts_that_it_has)
+{
+    static const uint8_t KEY[ED25519_KEY_LENGTH] = {'c', 'k'};
+    for (unsigned parts = 0; parts < 6; parts++) {
+        bool has_limit = parts % 2 == 1;
+        bool has_key = parts >= 4;
+        struct buffer out = {0};
+        ck_assert(parts < 2 || rights_encode(&(struct rights){.may_monitor = true}, &out) == 0);
+        size_t rights_length = out.length;
+        ck_assert(!has_key || access_key_append(&out, KEY) == 0);
+        ck_assert(!has_limit || access_limit_append(&out, 0x01020304) == 0);
+        ck_assert(!has_limit || memcmp(out.data + out.length - 5, "c\1\2\3\4", 5) == 0);
+        struct access_grant grant = access_grant_of(buffer_bytes(&out));
+        ck_assert_uint_eq(grant.rights.length, rights_length);
+        ck_assert(has_key ? grant.key && memcmp(grant.key, KEY, sizeof KEY) == 0 : !grant.key);
+        ck_assert(grant.has_limit == has_limit);
+        ck_assert_uint_eq(grant.connections_max, has_limit ? 0x01020304 : 0);
+        for (size_t cut = 1; has_limit && cut < 5; cut++) {
+            struct bytes copy = exact_copy(bytes_of(out.data, out.length - cut));
+            grant = access_grant_of(copy);
+            ck_assert(!grant.has_limit && !grant.key && grant.rights.length == copy.length);
+            exact_free(copy);
+        }
+        buffer_deinit(&out);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("access_event");
@@ -138,5 +167,6 @@ int main(void)
     suite_add(suite, what_is_cut_before_the_rights_is_refused);
     suite_add(suite, what_makes_no_sense_is_refused);
     suite_add(suite, names_are_short_words);
+    suite_add(suite, a_grant_is_split_into_the_parts_that_it_has);
     return check_main(suite);
 }

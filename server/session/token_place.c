@@ -1,0 +1,32 @@
+#include "server/session/token_place.h"
+
+#include "server/session/node.h"
+#include "server/session/service_state.h"
+#include "server/session/token_table.h"
+
+bool token_place_move(struct token_place *place, const struct service *service,
+                      const struct access_token *token, uint32_t connections_max)
+{
+    const struct node *node = service->node;
+    struct token_usage *usage = token ? token->usage : node->tokenless;
+    if (usage == place->usage) {
+        return true;
+    }
+    if (!token_usage_connect(usage, connections_max)) {
+        return false;
+    }
+    token_place_leave(place);
+    uint32_t loop = (uint32_t)(service->counters - node->counters);
+    place->usage = token_usage_ref(usage);
+    place->traffic = token_usage_traffic(usage, loop, node->services_max);
+    return true;
+}
+
+void token_place_leave(struct token_place *place)
+{
+    if (place->usage) {
+        token_usage_disconnect(place->usage);
+        token_usage_unref(place->usage);
+    }
+    *place = (struct token_place){0};
+}
