@@ -129,7 +129,7 @@ endif
 
 os_library = static_library(
   'weir-os',
-  files('os/file_owner.c', 'os/service_manager.c'),
+  files('os/file_owner.c', 'os/service_manager.c', 'os/systemd_copy.c'),
   dependencies: [base],
 )
 os = declare_dependency(link_with: os_library, dependencies: [base])

@@ -19,6 +19,9 @@
 
 enum { PERIOD_MS = 1000 };
 
+#define TEXT_SYSTEMD_COPY                                                                          \
+    "systemd passes on a copy of the files, so restart the unit to use new ones"
+
 struct certificate_watch {
     struct tls_context *tls;
     struct node *node;
@@ -30,7 +33,7 @@ struct certificate_watch {
     struct reason alarm;        // as it was last raised
 };
 
-static void reload_certificate(struct certificate_watch *watch, const char *cause)
+static void reload_certificate(struct certificate_watch *watch, const char *cause, bool has_changed)
 {
     struct reason why = {0};
     if (tls_context_reload(watch->tls, &why) != 0) {
@@ -39,15 +42,23 @@ static void reload_certificate(struct certificate_watch *watch, const char *caus
     }
     reason_clear(&watch->not_reloaded);
     reason_clear(&watch->alarm); // so that a fault of the new certificate is logged too
-    logger_write(watch->logger, LOG_INFO, "server", "%s: read the certificate again", cause);
+    if (!has_changed && tls_context_is_systemd_copy(watch->tls)) {
+        logger_write(watch->logger, LOG_WARNING, "server",
+                     "%s: the certificate has not changed: " TEXT_SYSTEMD_COPY, cause);
+        return;
+    }
+    logger_write(watch->logger, LOG_INFO, "server", "%s: read the certificate again%s", cause,
+                 has_changed ? "" : "; its files have not changed since the last time");
 }
 
 // An alarm is logged when it begins or changes: one about a near expiry once an hour.
 static void update_alarm(struct certificate_watch *watch)
 {
     struct reason alarm = watch->not_reloaded;
-    if (alarm.text[0] == '\0') {
-        (void)tls_context_is_untimely(watch->tls, &alarm);
+    struct reason why;
+    if (alarm.text[0] == '\0' && tls_context_is_untimely(watch->tls, &why)) {
+        reason_set(&alarm, 0, "%s%s", why.text,
+                   tls_context_is_systemd_copy(watch->tls) ? "; " TEXT_SYSTEMD_COPY : "");
     }
     struct node *node = watch->node;
     pthread_mutex_lock(&node->why_lock);
@@ -73,7 +84,7 @@ static void check_files(struct certificate_watch *watch)
     case TLS_FILES_CHANGING:
         break;
     case TLS_FILES_CHANGED:
-        reload_certificate(watch, "the files have changed");
+        reload_certificate(watch, "the files have changed", true);
         break;
     }
 }
@@ -89,7 +100,8 @@ static void *watch_files(void *context)
             return NULL;
         }
         if (is_asked) {
-            reload_certificate(watch, "SIGHUP");
+            reload_certificate(watch, "SIGHUP",
+                               tls_context_check_files(watch->tls) != TLS_FILES_LOADED);
         } else {
             check_files(watch);
         }

@@ -9,6 +9,7 @@
 #include "client-cli/common/last_error.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
+#include "proto/model/error_text.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, TEXT_SIZE = 8192 };
 
@@ -17,6 +18,12 @@ static PRINTF_LIKE(2, 0) void say(bool is_error, const char *format, va_list arg
     char text[TEXT_SIZE];
     message_format_list(text, sizeof text, format, arguments);
     utf8_clean(text);
+    if (connection_options_read_systemd_token() && error_text_tells_unknown_token(text)) {
+        size_t length = strlen(text);
+        (void)snprintf(
+            text + length, sizeof text - length,
+            ". systemd passes on a copy of the token's file, so restart the unit to use a new one");
+    }
     fprintf(stderr, "weir: %s\n", text);
     if (is_error) {
         last_error_add(text);

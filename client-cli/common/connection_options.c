@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 #include <time.h>
 
 #include "client-cli/common/option_parser.h"
+#include "proto/os/systemd_copy.h"
 #include "proto/text/parse.h"
 
 static const struct option_group connection_group = {"Connection"};
@@ -187,6 +189,13 @@ bool connection_options_has_token(const struct connection_options *connection)
                                  : first_of(connection->token_file, "WEIR_TOKEN", NULL) != NULL;
 }
 
+static atomic_bool has_systemd_token;
+
+bool connection_options_read_systemd_token(void)
+{
+    return atomic_load(&has_systemd_token);
+}
+
 // The first word, behind the byte order mark that some editors write. `path` NULL: of WEIR_TOKEN.
 static int read_token(const char *path, bool is_remote, char out[CONNECTION_TOKEN_SIZE],
                       struct reason *reason)
@@ -221,6 +230,9 @@ int connection_options_secure(const struct connection_options *connection, struc
     out->tls = connection->has_tls || connection->ca_file || strcmp(wish, "0") != 0;
     out->tls_ca_file = out->tls ? ca_file : NULL;
     out->insecure = connection->is_insecure;
+    if (connection->token_file && systemd_is_copy(connection->token_file)) {
+        atomic_store(&has_systemd_token, true);
+    }
     out->token = connection_options_has_token(connection) ? token : NULL;
     return out->token ? read_token(connection->token_file, is_remote, token, reason) : 0;
 }

@@ -76,3 +76,6 @@ bool connection_options_has_token(const struct connection_options *options);
 // "host:port", with brackets where the host is an IPv6 address.
 void connection_address_format(const char *host, const char *port,
                                char out[CONNECTION_ADDRESS_SIZE]);
+
+// Whether this process has read a token from a file that systemd passes on. Any thread.
+bool connection_options_read_systemd_token(void);

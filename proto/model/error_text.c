@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#define TEXT_UNKNOWN_TOKEN "this token is not valid here"
+
 // `start` must be at the beginning of the text, and `inside` may be anywhere.
 static const struct {
     enum wire_error code;
@@ -15,7 +17,7 @@ static const struct {
     const char *inside;
 } RELEASED[] = {
     {WIRE_DENIED, DETAIL_NEEDS_TOKEN, "this node needs a token", ""},
-    {WIRE_DENIED, DETAIL_UNKNOWN_TOKEN, "this token is not valid here", ""},
+    {WIRE_DENIED, DETAIL_UNKNOWN_TOKEN, TEXT_UNKNOWN_TOKEN, ""},
     {WIRE_GONE, DETAIL_MAYBE_GONE, "", "may be gone (the node has no exact record)"},
     {WIRE_GONE, DETAIL_MAYBE_GONE, "", "on-gone=continue. The loss is not certain"},
     {WIRE_BUSY, DETAIL_CONCURRENCY_CHANGED, "after a change, ", ""},
@@ -45,6 +47,12 @@ bool error_text_tells_outcome(const char *text)
 {
     assert(text);
     return strstr(text, TEXT_NOTHING_STORED) != NULL;
+}
+
+bool error_text_tells_unknown_token(const char *text)
+{
+    assert(text);
+    return strstr(text, TEXT_UNKNOWN_TOKEN) != NULL;
 }
 
 const char *error_text_without_outcome(const char *text)

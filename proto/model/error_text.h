@@ -16,6 +16,9 @@ enum error_detail error_text_detail(uint32_t code, struct bytes text);
 // Whether the text says that nothing was stored.
 bool error_text_tells_outcome(const char *text);
 
+// Whether the text says that the node does not know the client's token.
+bool error_text_tells_unknown_token(const char *text);
+
 // Returns the text after a leading "nothing was stored: ".
 const char *error_text_without_outcome(const char *text);
 

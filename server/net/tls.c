@@ -11,6 +11,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "proto/os/systemd_copy.h"
 #include "proto/tls/file_stamp.h"
 
 enum { CIPHER_NAMES_BYTES_MAX = 1024 };
@@ -278,6 +279,11 @@ bool tls_context_is_untimely(struct tls_context *context, struct reason *why_out
     bool result = is_chain_untimely(context->current, why_out);
     pthread_mutex_unlock(&context->lock);
     return result;
+}
+
+bool tls_context_is_systemd_copy(const struct tls_context *context)
+{
+    return systemd_is_copy(context->certificate_file) || systemd_is_copy(context->key_file);
 }
 
 static bool stamps_equal(const struct tls_stamps *a, const struct tls_stamps *b)

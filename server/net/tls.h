@@ -25,6 +25,10 @@ enum tls_files {
 // Looks at the two files without reading them. Not for links.
 enum tls_files tls_context_check_files(struct tls_context *context);
 
+// Whether systemd passes the certificate on, so that only a restart brings a new one. Not for
+// links.
+bool tls_context_is_systemd_copy(const struct tls_context *context);
+
 // Whether the certificate, or one of its chain, is not valid yet, has expired, or expires within a
 // tenth of the certificate's lifetime.
 bool tls_context_is_untimely(struct tls_context *context, struct reason *why_out);

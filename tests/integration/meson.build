@@ -12,6 +12,7 @@ integration_tests = {
     'read_right': 180,
     'renewal': 120,
     'secret_rotation': 240,
+    'systemd_copies': 60,
     'tls': 120,
     'tls_client': 120,
     'token_expiry': 120,

@@ -147,6 +147,7 @@ TABLE = {
     + ["proto/model/derived_token.h", "proto/model/rights_text.h", "proto/model/token.h"],
     "client-cli/common": PROGRAM
     + ["proto/os/service_manager.h"]
+    + ["proto/os/systemd_copy.h"]  # a refused token may need a restart
     + ["proto/model/number_range.h"]  # notices name numbers
     + ["proto/model/gone_doubt.h", "proto/model/gone_notice.h"]  # and causes, as a node does
     + ["proto/model/numbered.h"]  # the cursor of a barrier
