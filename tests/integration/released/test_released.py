@@ -26,6 +26,12 @@ REPLAYED += "jq -c '.events[].lease |= type' job"
 CORRECTED["3ccab51"] = {
     (REPLAYED, ".events[0].attributes"): "a replayed event could not be told from a new one",
 }
+NARROWED = "curl -s -w '\\n%{http_code} %{content_type}\\n' "
+NARROWED += """-H "Authorization: Bearer $(cat admin.token)" -X PUT """
+NARROWED += """-d '{"consume":["/bank/**"]}' """
+NARROWED += '"127.0.0.1:$WEIR_PORT/tokens/teller/rights"'
+for narrowing in ("c074c96", "a123281b"):
+    CORRECTED[narrowing][NARROWED, ".text"] = "the text did not say which rights the change drops"
 
 # DELETE was a wrong method. Now it is refused because the script is no administrator.
 DELETE = "curl -s -w '\\n%{http_code} %{content_type}\\n' -X DELETE "
