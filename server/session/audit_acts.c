@@ -4,6 +4,7 @@
 
 #include <assert.h>
 
+#include "proto/model/access_event.h"
 #include "proto/model/rights_text.h"
 #include "proto/text/calendar.h"
 
@@ -24,6 +25,7 @@ static const char *access_act(enum access_request_kind which)
         return "access-off";
     case ACCESS_LIST:
     case ACCESS_SOCKET:
+    case ACCESS_CLIENTS:
         break;
     }
     return NULL;
@@ -192,14 +194,18 @@ static void add_time(struct audit_line *line, const char *key, uint64_t ms)
     }
 }
 
-static void add_rights(struct audit_line *line, struct bytes encoded)
+static void add_grant(struct audit_line *line, struct access_grant grant)
 {
     struct rights rights;
     char text[RIGHTS_SUMMARY_SIZE];
-    if (rights_decode(&encoded, &rights) == 0) {
+    if (rights_decode(&grant.rights, &rights) == 0) {
         rights_summarize(&rights, NULL, text);
         audit_line_add(line, "rights", bytes_of_text(text));
     }
+    if (grant.has_limit && grant.connections_max == 0) {
+        audit_line_add(line, "connections", bytes_of_text("unlimited"));
+    }
+    add_unless_zero(line, "connections", grant.connections_max);
 }
 
 static void describe_access(const struct request_access *access, struct audit_line *line)
@@ -211,7 +217,7 @@ static void describe_access(const struct request_access *access, struct audit_li
     if (access->which == ACCESS_REMOVE) {
         return;
     }
-    add_rights(line, access->rights);
+    add_grant(line, access_grant_of(access->rights));
     if (access->expires_ms == 0) {
         audit_line_add(line, "expires", bytes_of_text("never"));
     } else if (access->expires_ms != ACCESS_SAME_EXPIRY) {

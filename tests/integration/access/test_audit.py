@@ -99,6 +99,8 @@ def commands_are_logged_but_lists_and_dry_runs_are_not(folder: str) -> None:
         "retention set /logs/** --age 1h --yes": 'retention-set age_ms="3600000"',
         "retention delete /logs/**": 'retention-delete pattern="/logs/**"',
         "access change ops --expires 9d": 'access-change name="ops"',
+        "access change shop --connections 9": 'access-change connections="9"',
+        "access change shop --connections unlimited": 'access-change connections="unlimited"',
         f"backup {folder}/backup": "backup-start",
         "rm --namespace /orders/7 --yes": 'remove namespace="/orders/7"',
     }
@@ -106,7 +108,7 @@ def commands_are_logged_but_lists_and_dry_runs_are_not(folder: str) -> None:
         server.weir(*command.split(), env=as_ops)
         [logged] = audit.expect(f'{line} token="ops" protocol=native outcome=done')
         expect(re.fullmatch(r'"127\.0\.0\.1:\d+"', logged["address"]), "the address", logged)
-    for command in ("access list", "retention list", "cluster status", "rm -n /a --dry-run"):
+    for command in ("access list", "clients", "cluster status", "rm -n /a --dry-run"):
         server.weir(*command.split(), env=as_ops)
     audit.expect()
     server.weir("access", "off", env=as_shop, status=1)

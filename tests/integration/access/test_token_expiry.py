@@ -74,6 +74,7 @@ def a_change_says_which_rights_it_drops(folder: str) -> None:
     add_token(server, "shop", "--produce", "/orders/**", "--consume", "/orders/**", "--monitor")
     for options, dropped in (
         ("--expires 9d", ""),
+        ("--connections unlimited", ""),
         ("--produce **", "; it no longer has: monitor, consume /orders/**"),
         ("--admin", ""),
     ):
