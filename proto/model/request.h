@@ -394,7 +394,6 @@ struct request_subscriptions {
     struct bytes name;
     struct bytes after_name; // LIST; empty: from the first
     struct bytes rights;     // as in request_attach
-    struct bytes asker;      // not on the wire; the session names its token and address for the log
     struct request_start start;
     struct subscription_definition definition; // to be checked
     struct bytes reason;                       // REPORT: why the follower is stuck, or empty

@@ -100,7 +100,7 @@ const struct request_type REQUEST_TYPES[REQUEST_KIND_MAX + 1] = {
         .rights_offset = AT(subscriptions.rights),
         .definition_offset = AT(subscriptions.definition),
         .views = {AT(subscriptions.after_name), AT(subscriptions.start.cursor),
-                  AT(subscriptions.first_key), AT(subscriptions.last_key), AT(subscriptions.asker),
+                  AT(subscriptions.first_key), AT(subscriptions.last_key),
                   AT(subscriptions.reason), AT(subscriptions.skips.reason)},
     },
     [REQUEST_EXTEND] = {

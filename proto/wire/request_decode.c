@@ -532,7 +532,7 @@ static void unpack_subscriptions(struct unpack *unpack, struct request_subscript
     subscriptions->name = unpack_text(unpack, "name");
     subscriptions->after_name = unpack_text(unpack, "the name to start behind");
     subscriptions->mode = (enum change_mode)mode;
-    subscriptions->rights = subscriptions->asker = subscriptions->reason = (struct bytes){0};
+    subscriptions->rights = subscriptions->reason = (struct bytes){0};
     subscriptions->is_by_key = subscriptions->has_ended = subscriptions->shows_backoff = false;
     subscriptions->shows_queue = false;
     subscriptions->tuning = (struct tuning){0};
