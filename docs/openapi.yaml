@@ -1805,7 +1805,7 @@ components:
         Plain events have no expect. A trim has namespace and trim. Each plain event may have its
         own namespace. A part with expect and an empty list of events is a condition. Timers
         have namespace, events, and delay or at; they can only expect any. A cancel has namespace
-        and cancel, and never fails the transaction.
+        and cancel. It fails the transaction only if the timer waits in another namespace.
       type: object
       additionalProperties: false
       properties:

@@ -454,6 +454,7 @@ static void fill_row(struct row_cache *cache, struct cached_row *row,
     }
     if (row->key.kind == CACHED_TIMER) {
         row->timer.is_found = lookup->is_found;
+        row->timer.is_misnamed = lookup->is_known && !lookup->is_found;
         row->timer.is_cancelled = lookup->is_found && lookup->is_cancelled;
         row->timer.due_ms = newest->time_ms;
     } else if (!lookup->is_found) {

@@ -275,6 +275,10 @@ int leader_steps_apply(struct leader *leader, struct leader_request *request) MU
 // repeated. Returns false if the request must wait for a read.
 bool leader_timers_judge(struct leader *leader, struct leader_request *request);
 
+// Sets the request's error and returns true if a cancel names the wrong target of a timer that the
+// position has not passed. "Not waiting" would be a false answer.
+bool leader_timers_refuse_misnamed(const struct leader *leader, struct leader_request *request);
+
 // Returns the bytes that the slot needs in addition to the request's events.
 size_t leader_timers_room(const struct leader_request *request);
 

@@ -6,6 +6,8 @@
 // A cancel looks its timer up like any row, and pins that row. A firing changes no row, because the
 // position tells whether a timer has fired since its lookup.
 
+#include <inttypes.h>
+
 #include "server/numbered/leader_step.h"
 
 enum {
@@ -87,6 +89,28 @@ bool leader_timers_judge(struct leader *leader, struct leader_request *request)
         }
     }
     return is_known;
+}
+
+// The text omits the timer's target, for which the client may have no rights.
+bool leader_timers_refuse_misnamed(const struct leader *leader, struct leader_request *request)
+{
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        const struct leader_step *step = &request->plan[i];
+        if (step->step.kind != PART_CANCEL || !step->row->timer.is_misnamed) {
+            continue;
+        }
+        const struct timer_place place = place_of_cancel(step);
+        if (timer_place_compare(place, leader->timers.position) > 0) {
+            request->error = WIRE_INVALID_ARGUMENT;
+            request->verdict = (struct produce_verdict){0};
+            reason_set(&request->reason, 0,
+                       "nothing was stored or cancelled: timer %" PRIu64 ".%u belongs to another "
+                       "namespace than its cancel names; `weir timers show` prints the right one",
+                       place.id.counter, place.id.actor);
+            return true;
+        }
+    }
+    return false;
 }
 
 size_t leader_timers_room(const struct leader_request *request)

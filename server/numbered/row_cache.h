@@ -16,7 +16,8 @@ enum cached_kind {
 };
 
 struct known_timer {
-    bool is_found; // it was waiting or cancelled when it was looked up
+    bool is_found;    // it was waiting or cancelled when it was looked up
+    bool is_misnamed; // likewise, but its target is not the name in the key
     bool is_cancelled;
     uint64_t due_ms;
     uint64_t sought_to; // the lookup has seen the series up to this counter

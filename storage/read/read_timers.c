@@ -139,9 +139,10 @@ int read_timer_lookup(struct store *store, struct row_reader *reader, struct rea
     struct set_loader loader = {.store = store, .read = read};
     struct timer_row timer;
     int result = find_timer(&loader, reader, event_id_decode_key(lookup->producer.data), &timer);
-    lookup->is_found = result == 0 && bytes_equal(timer.event.name, lookup->name);
+    lookup->is_known = result == 0;
+    lookup->is_found = lookup->is_known && bytes_equal(timer.event.name, lookup->name);
     lookup->is_cancelled = lookup->is_found && timer.is_cancelled;
-    lookup->row = lookup->is_found
+    lookup->row = lookup->is_known
                       ? (struct row){.id = timer.place.id, .time_ms = timer.place.due_ms}
                       : (struct row){0};
     loader_deinit(&loader);

@@ -363,7 +363,8 @@ static void check_cancel(const struct timer_book *book, const struct timer_reque
         world_note(book->world, RARE_TIMER_CANCELLED);
     } else if (had_ended(book, request, part->first, true)) {
         world_note(book->world, RARE_CANCEL_TOO_LATE);
-    } else if (has_target && has_stayed(book, timer->id) &&
+    } else if (has_stayed(book, timer->id) &&
+               (has_target || !had_ended(book, request, part->first, false)) &&
                !is_erased_by(book, part->first, request->answered_at) &&
                !(was_cancelled && timer->due_ms + CANCEL_KEPT_MS <= request->position_ms) &&
                !is_swept_in_vain(book, part->first)) {

@@ -160,7 +160,7 @@ static struct timer_part choose_timers(struct timer_client *client)
     return part;
 }
 
-// Sometimes the cancel names another target, and must not find the timer.
+// Sometimes the cancel names another target, and must be refused while the timer waits.
 static struct timer_part cancel_of(struct timer_client *client, uint32_t timer)
 {
     uint8_t name = timer_book_part(&client->world->timers, timer)->name;

@@ -218,11 +218,13 @@ static void look_up_timer(const struct leader_fixture *fixture, uint32_t count,
 {
     const struct event_id id = event_id_decode_key(lookup->producer.data);
     for (const struct logged *set = fixture->events; set < fixture->events + count; set++) {
-        if (set->is_set && event_id_compare(set->place.id, id) == 0 && !set->is_erased &&
-            bytes_equal(timer_target_of(bytes_of_text(set->name)), lookup->name)) {
-            lookup->is_cancelled = is_cancelled(fixture, count, set);
-            lookup->is_found = lookup->is_cancelled ||
-                               timer_place_compare(set->place, position_of(fixture, count)) > 0;
+        if (set->is_set && event_id_compare(set->place.id, id) == 0 && !set->is_erased) {
+            const struct bytes target = timer_target_of(bytes_of_text(set->name));
+            const bool has_cancel = is_cancelled(fixture, count, set);
+            lookup->is_known =
+                has_cancel || timer_place_compare(set->place, position_of(fixture, count)) > 0;
+            lookup->is_found = lookup->is_known && bytes_equal(target, lookup->name);
+            lookup->is_cancelled = lookup->is_found && has_cancel;
             lookup->row = (struct row){.id = id, .time_ms = set->place.due_ms};
         }
     }

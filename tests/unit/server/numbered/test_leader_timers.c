@@ -343,7 +343,10 @@ START_TEST(a_cancel_says_whether_the_timer_will_never_fire)
     struct leader_fixture *fixture = begin();
     const struct event_id first = set(fixture, timer_at("/a", 2000));
     const struct event_id second = set(fixture, timer_at("/a", 2000));
-    ck_assert(!cancel(fixture, part_cancel_of(bytes_of_text("/b"), first)));
+    struct transaction misnamed;
+    submit_part(fixture, &misnamed, part_cancel_of(bytes_of_text("/b"), first));
+    fixture_settle(fixture);
+    ck_assert_int_eq(misnamed.request.error, WIRE_INVALID_ARGUMENT);
     ck_assert(!cancel(fixture, cancel_of((struct event_id){.counter = 9999, .actor = SERIES})));
     struct transaction twice;
     submit(fixture, &twice, NULL, (struct step[]){cancel_of(first), cancel_of(first)}, 2);
@@ -353,6 +356,7 @@ START_TEST(a_cancel_says_whether_the_timer_will_never_fire)
     pass_time(fixture, 2000);
     fixture_new_term(fixture, true);
     ck_assert(cancel(fixture, cancel_of(first)) && !cancel(fixture, cancel_of(second)));
+    ck_assert(!cancel(fixture, part_cancel_of(bytes_of_text("/b"), second)));
     assert_events(fixture, "2");
     ck_assert_uint_eq(count_notes(fixture, TIMER_CANCEL), 1);
     fixture_free(fixture);
