@@ -275,8 +275,9 @@ static int report_removal(const struct cli *cli, const struct options *options,
                      !options->has_bound;
     if (was_empty) {
         cli_say("this node had no events left in that namespace, which is normal if you repeat a "
-                "removal. Otherwise check the name with `weir namespaces': --namespace is not a "
-                "pattern, and does not include the namespaces below it");
+                "removal, or if it had only cancelled timers, which are erased but not counted. "
+                "Otherwise check the name with `weir namespaces' and `weir timers list': "
+                "--namespace is not a pattern, and does not include the namespaces below it");
     }
     if (removal->is_now && !id_is_none(result->removed->id)) {
         char id[WEIR_ID_TEXT_SIZE];

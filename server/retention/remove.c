@@ -2,7 +2,6 @@
 // until the parked copies are removed too, and until the linked members have the removal or a few
 // seconds have passed. With `is_now` it also waits until the bytes have left this node's files.
 
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,8 +16,7 @@
 enum {
     REMOVES_MAX = 256,
     CATCH_UP_MS = 1000,
-    TIME_CATCH_UP_MS = 3000,  // a removal by time must see the events to judge them
-    CLOCK_LEAD_MS_MAX = 5000, // of the clock behind a relative time, over the members' time
+    TIME_CATCH_UP_MS = 3000, // a removal by time must see the events to judge them
     COUNTED_EVENTS_MAX = 1000000,
     TIME_RANGES_MAX = 1024,
     TIME_STEP_CHUNKS = 1024,
@@ -95,7 +93,8 @@ static void answer_request(struct removing *removing)
 {
     struct call *call = removing->call;
     call->reply.removed.unreached = buffer_bytes(&call->rows);
-    if (call->reply.removed.timers > 0 && call->rows.length > 0) {
+    if (call->reply.removed.timers > 0 && call->rows.length > 0 &&
+        event_id_is_none(call->request.remove.event)) {
         call->reply.removed.text = bytes_of_text(
             "a member that was not reached may still fire these timers, if it is the leader");
     }
@@ -310,10 +309,7 @@ static bool may_go_on(struct removing *removing)
         return false;
     }
     if (read->result == STORE_NOT_FOUND) {
-        refuse_request(
-            removing, WIRE_NOT_FOUND,
-            "this node has no event with that id: check the id; the event may be removed "
-            "already; its parked copies have ids of their own, and go with its namespace");
+        refuse_request(removing, WIRE_NOT_FOUND, TEXT_NO_EVENT_TO_REMOVE);
         return false;
     }
     if (read->result != 0) {
@@ -333,10 +329,33 @@ static int set_name(struct removing *removing, struct bytes name)
     return err;
 }
 
+static void timer_found(struct retention_read *reading)
+{
+    struct removing *removing = container_of(reading, struct removing, reading);
+    struct reason why_not;
+    if (!may_go_on(removing)) {
+        return;
+    }
+    enum wire_error error =
+        timers_removal_of_one(&removing->timers, &removing->name, &removing->removal, &why_not);
+    if (error) {
+        refuse_request(removing, error, why_not.text);
+        return;
+    }
+    read_park(&reading->read);
+    removing->call->reply.removed.timers = 1;
+    write_removal(removing);
+}
+
 static void event_found(struct retention_read *reading)
 {
     assert(reading->read.kind == READ_EVENT);
     struct removing *removing = container_of(reading, struct removing, reading);
+    if (timers_removal_seeks_one(&removing->timers, removing->retention, &reading->read)) {
+        reading->done = timer_found;
+        retention_read_step(removing->retention, reading);
+        return;
+    }
     if (!may_go_on(removing)) {
         return;
     }
@@ -354,11 +373,6 @@ static void event_found(struct retention_read *reading)
         counted_events_describe_one(&removing->counted, id, &removing->removal) ||
         behind_seals_add_earlier_ids(&removing->behind_seals, removing->retention, &event)) {
         refuse_without_memory(removing);
-    } else if (namespace_is_timer(event.name)) {
-        refuse_request(removing, WIRE_INVALID_ARGUMENT,
-                       "nothing was removed: that is the id of a timer. Cancel it (weir timers "
-                       "cancel ID), or remove its whole namespace. The event that a timer fires "
-                       "has an id of its own");
     } else if (removal_names_check(&removing->removal.names, &why_not)) {
         refuse_request(removing, WIRE_INVALID_ARGUMENT, why_not.text);
     } else {
@@ -644,29 +658,6 @@ static uint64_t members_time_ms(struct retention *retention)
                                                     : now_ms;
 }
 
-// Returns false after it has answered the request, because its time may come from a fast clock.
-static bool accepts_clock(struct removing *removing, uint64_t members_ms)
-{
-    uint64_t clock_ms = removing->call->request.remove.clock_ms;
-    if (clock_ms <= members_ms || clock_ms - members_ms <= CLOCK_LEAD_MS_MAX) {
-        return true;
-    }
-    if (members_ms == 0) {
-        refuse_request(removing, WIRE_BUSY,
-                       "nothing was removed: this node does not know the members' time yet. Try "
-                       "again, or write the time as a date, like 2026-11-21T10:00:00Z");
-        return false;
-    }
-    struct reason text;
-    reason_set(&text, 0,
-               "nothing was removed: the time was derived from a clock that is %" PRIu64
-               " s ahead of the slowest member's clock. Correct the wrong clock, or write the time "
-               "as a date, like 2026-11-21T10:00:00Z",
-               (clock_ms - members_ms) / 1000);
-    refuse_request(removing, WIRE_INVALID_ARGUMENT, text.text);
-    return false;
-}
-
 // A node that refuses chunks would wait in vain. It removes its own events, to free its disk.
 static void find_time_when_caught_up(struct removing *removing)
 {
@@ -682,7 +673,10 @@ static void find_time_when_caught_up(struct removing *removing)
         return;
     }
     timer_clear(&service->timers, &removing->timer);
-    if (!accepts_clock(removing, members_ms)) {
+    struct reason why_not;
+    enum wire_error error = retention_check_clock(request->clock_ms, members_ms, &why_not);
+    if (error) {
+        refuse_request(removing, error, why_not.text);
         return;
     }
     removing->stage = REMOVE_IN_STORE;

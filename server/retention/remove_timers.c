@@ -4,6 +4,7 @@
 #include "server/retention/remove_timers.h"
 
 #include "proto/model/format.h"
+#include "proto/model/slice.h"
 #include "server/retention/retention_state.h"
 
 enum { STEP_TIMERS = 4096, STEP_BYTES = 256 * KIB };
@@ -140,4 +141,73 @@ bool timers_removal_take_check(struct timers_removal *timers, const struct read 
         timers->check = is_first ? CHECK_PASSED : CHECK_REPEATS;
     }
     return is_first && timers->check == CHECK_WAITS;
+}
+
+static bool is_set_record(struct bytes slices)
+{
+    struct slice slice;
+    struct event event;
+    int err = slice_next(&slices, &slice);
+    assert(err == 0);
+    event_next_trusted(&slice.events, &event);
+    return namespace_is_timer(event.name);
+}
+
+// The sweep may have dropped the SET of a cancelled timer, while its bytes are still in the files.
+bool timers_removal_seeks_one(struct timers_removal *timers, const struct retention *retention,
+                              struct read *read)
+{
+    assert(read->kind == READ_EVENT);
+    const struct service *service = retention->service;
+    const struct event_id id = read->event.id;
+    if (retention->is_over || id.actor < SERIES_ACTOR_MIN) {
+        return false;
+    }
+    timers->has_set = read->result == 0 && is_set_record(block_bytes(read->block));
+    bool may_be_swept = read->result == STORE_NOT_FOUND && store_has_timers(service->node->store);
+    if (!timers->has_set && !may_be_swept) {
+        return false;
+    }
+    timers->query =
+        (struct timers_query){.kind = TIMERS_ONE, .id = id, .rows_max = 1, .bytes_max = STEP_BYTES};
+    read_deinit(read);
+    read_init(read, READ_ROWS);
+    read->rows.timers = &timers->query;
+    read->rows.ordinal_min = store_port_ordinal(service->port);
+    return true;
+}
+
+enum wire_error timers_removal_of_one(const struct timers_removal *timers, struct buffer *name,
+                                      struct removal *removal, struct reason *why_not)
+{
+    assert(timers->query.kind == TIMERS_ONE);
+    const struct event_id id = timers->query.id;
+    struct bytes rows = buffer_bytes(&timers->query.rows);
+    struct timer_row timer;
+    if (rows.length == 0 && !timers->has_set) {
+        reason_set(why_not, 0,
+                   TEXT_NO_EVENT_TO_REMOVE ". If a timer with that id has fired, remove its event");
+        return WIRE_NOT_FOUND;
+    }
+    if (rows.length == 0) {
+        reason_set(why_not, 0,
+                   "nothing was removed: that timer has fired. Remove its event, which has this id "
+                   "in its attribute \"timer\"; that erases the timer too");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    int err = timer_row_next(&rows, &timer);
+    assert(err == 0);
+    if (!timer.is_cancelled) {
+        reason_set(why_not, 0,
+                   "nothing was removed: that is the id of a waiting timer. Cancel it first (weir "
+                   "timers cancel ID), or remove its whole namespace");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    if (buffer_append(name, bytes_of_text(TIMER_PREFIX)) || buffer_append(name, timer.event.name) ||
+        position_add(&removal->position, id.actor, id.counter, id.counter)) {
+        reason_set(why_not, 0, TEXT_NO_MEMORY);
+        return WIRE_BUSY;
+    }
+    removal->names = (struct filter_entry){.text = buffer_bytes(name), .is_exact = true};
+    return 0;
 }

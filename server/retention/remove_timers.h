@@ -10,6 +10,10 @@
 #include "server/retention/retention_read.h"
 #include "storage/timers_query.h"
 
+#define TEXT_NO_EVENT_TO_REMOVE                                                                    \
+    "this node has no event with that id: check the id; the event may be removed already; its "    \
+    "parked copies have ids of their own, and go with its namespace"
+
 enum firing_check {
     CHECK_READS,
     CHECK_WAITS, // for the leader to pass the timers that it may have been firing
@@ -24,6 +28,7 @@ struct timers_removal {
     struct removal behind_seals;
     struct timers_query query;
     uint64_t count; // of the waiting timers
+    bool has_set;   // the log has the SET of the one timer that is sought
     enum firing_check check;
     uint64_t spread_ms;       // when the linked members had the removal; 0 before the first check
     uint64_t checked_ordinal; // of the log, at the last check
@@ -61,3 +66,12 @@ enum firing_check timers_removal_check(struct timers_removal *timers,
 
 // Returns true if a wait begins, which the caller must limit.
 bool timers_removal_take_check(struct timers_removal *timers, const struct read *read);
+
+// Takes the finished read of the id that `weir rm` names. If that may be a timer's, it makes `read`
+// one that looks the timer up, and returns true.
+bool timers_removal_seeks_one(struct timers_removal *timers, const struct retention *retention,
+                              struct read *read);
+
+// After that read, fills `removal` and its `name` if the timer is cancelled. Refuses any other id.
+enum wire_error timers_removal_of_one(const struct timers_removal *timers, struct buffer *name,
+                                      struct removal *removal, struct reason *why_not);

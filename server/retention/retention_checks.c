@@ -1,6 +1,8 @@
 // Functions that the retention code shares. They check whether the node may remove events, find the
 // members that hold an event and the seals, and run the steps of a read.
 
+#include <inttypes.h>
+
 #include "replication/fitness.h"
 #include "server/retention/retention_state.h"
 
@@ -174,4 +176,25 @@ enum wire_error retention_check_remove_request(const struct request_remove *requ
         return WIRE_INVALID_ARGUMENT;
     }
     return !is_by_id && removal_names_check(&names, why_not) ? WIRE_INVALID_NAMESPACE : 0;
+}
+
+enum wire_error retention_check_clock(uint64_t clock_ms, uint64_t members_ms,
+                                      struct reason *why_not)
+{
+    enum { CLOCK_LEAD_MS_MAX = 5000 };
+    if (clock_ms <= members_ms || clock_ms - members_ms <= CLOCK_LEAD_MS_MAX) {
+        return 0;
+    }
+    if (members_ms == 0) {
+        reason_set(why_not, 0,
+                   "nothing was removed: this node does not know the members' time yet. Try "
+                   "again, or write the time as a date, like 2026-11-21T10:00:00Z");
+        return WIRE_BUSY;
+    }
+    reason_set(why_not, 0,
+               "nothing was removed: the time was derived from a clock that is %" PRIu64
+               " s ahead of the slowest member's clock. Correct the wrong clock, or write the time "
+               "as a date, like 2026-11-21T10:00:00Z",
+               (clock_ms - members_ms) / 1000);
+    return WIRE_INVALID_ARGUMENT;
 }

@@ -213,6 +213,10 @@ enum wire_error retention_check_removal(const struct retention *retention, struc
 enum wire_error retention_check_bound(const struct retention *retention, struct event_id bound,
                                       struct reason *why_not);
 
+// Refuses a relative time that may come from a fast clock. `members_ms` is 0 if it is not known.
+enum wire_error retention_check_clock(uint64_t clock_ms, uint64_t members_ms,
+                                      struct reason *why_not);
+
 // Checks the arguments of a REMOVE.
 enum wire_error retention_check_remove_request(const struct request_remove *request,
                                                struct reason *why_not);

@@ -241,7 +241,10 @@ def an_order_and_its_timeout_are_stored_together(folder):
     expected = {"id": first["id"], "timer": first["id"], "due": first["due"], "count": 2}
     expect_equal(part, {**expected, "number": None, "version": None})
     cancels = [{"namespace": "/late/7", "cancel": first["id"]}]
-    cancels += [{"namespace": "/other", "cancel": second["id"]}]
+    misnamed = {"namespace": "/other", "cancel": second["id"]}
+    refusal = transact(server, [*cancels, misnamed, order(1)], 400, KEY)
+    expect_words(refusal["detail"], "nothing was stored", "another namespace")
+    cancels += [{"namespace": "/other", "cancel": "999999.1"}]
     transact(server, [*cancels, order(0)], 412)
     expect_equal(waiting(server), [first, second])
     paid = transact(server, [*cancels, order(1)], headers=KEY)
@@ -299,8 +302,8 @@ def producers_set_and_cancel_and_readers_list(folder):
         ask(server, "DELETE", f"/timers/{timer}", headers=headers, status=403)
         transact(server, [{"namespace": "/a/1", "cancel": timer}], 403, headers)
     expect_words(refused(server, "/events/a/1?delay=1h&ttl=1h", "x", producer, 403), "trim")
-    misnamed = transact(server, [{"namespace": "/b", "cancel": timer}], 200, stranger)
-    expect_equal(misnamed["parts"][0]["cancelled"], False)
+    misnamed = transact(server, [{"namespace": "/b", "cancel": timer}], 400, stranger)
+    expect("/a/1" not in misnamed["detail"], "it names the namespace", misnamed)
     expect_equal([t["data"] for t in waiting(server, headers=reader)], ["secret"])
     expect_equal([t["data"] for t in waiting(server, headers=stranger)], ["b"])
     ask(server, "GET", "/timers", headers=producer, status=403)
@@ -317,7 +320,8 @@ def no_request_reads_or_removes_the_records_of_timers(folder):
     server = Server(folder)
     ask_as_admin = administrator(server)
     timer = set_timer(server, "/a", "secret")["id"]
-    cancel(server, set_timer(server, "/a", "secret")["id"])
+    cancelled = set_timer(server, "/a", "secret")["id"]
+    cancel(server, cancelled)
     set_timer(server, "/fired", query="delay=1ms")
     (fired,) = await_events(server, "/fired", 1)
     names = ("/$weir/timers//a", "/$weir/calendar")
@@ -347,7 +351,8 @@ def no_request_reads_or_removes_the_records_of_timers(folder):
     for counter in range(int(timer[:20]), int(fired["id"][:20]) + 3):
         ask_as_admin("GET", f"/event/{counter}.{actor}", status=404)
         removal = ask_as_admin("DELETE", f"/event/{counter}.{actor}", status=None)
-        expect(removal.status in (400, 403, 404, 409), "a record is removed", removal)
+        allowed = (200,) if counter == int(cancelled[:20]) else (400, 403, 404, 409)
+        expect(removal.status in allowed, "only a cancelled timer may be removed", removal)
     expect_equal([t["id"] for t in waiting(server)], [timer])
 
 
