@@ -43,7 +43,9 @@ def try_projection(folder: str, client: str, places: dict[str, str]) -> None:
         project = section.command("balances.yaml")
         section.run(project)
         expect_equal(section.run(f'{client} "SELECT name FROM balances"'), "Ada Lovelace")
+        node.produce("/accounts/8", "Ada Lovelace", options=("--delay", "1h"))
         section.run_examples(start=2)
+        expect_equal(node.weir("timers", "list", "--output", "json").lines, [], "timers")
         for file in Path(folder).glob("shop.db*"):
             expect(b"Lovelace" not in file.read_bytes(), "the name is still in", file)
         expect_equal(node.events("-n", "/accounts/8"), [])

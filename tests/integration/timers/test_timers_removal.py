@@ -14,12 +14,14 @@ from harness.backups import run_restore
 from harness.cluster import Cluster, Member
 from harness.data_files import contents
 from harness.http_requests import post
+from harness.pages import Section
 from harness.sick_node import adjustable_env, set_clock_offset
 from harness.small_disk import fill_with_file, small_disk
 from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 from timer_tools import (
     FAILED,
     JSON,
+    NOT_FOUND,
     SECONDS,
     await_events,
     cancel,
@@ -110,6 +112,49 @@ def rm_erases_the_bytes_of_waiting_cancelled_and_fired_timers(folder):
     later = set_timer(server, "/t/a")["id"]
     server.stop()
     expect_equal(fired_ids(start_later(server), 2), [kept, later])
+
+
+@test
+def rm_erases_one_cancelled_timer_before_and_after_the_sweep(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        secrets = [secret(n) for n in range(3)]
+        swept, fresh, kept = (set_timer(cluster[1], "/t/a", text)["id"] for text in secrets)
+        cancel(cluster[1], swept)
+        await_swept(cluster[1], 1)
+        for timer, text in (swept, secrets[0]), (fresh, secrets[1]):
+            cancel(cluster[1], timer)
+            removed = remove(cluster[1], timer, "--now")
+            expect_equal((removed["events"], removed["timers"]), (0, 1))
+            expect_equal(in_files(cluster[1], text), [])
+            for node in cluster.running():
+                node.weir("rm", "--wait", removed["removal"], seconds=SECONDS)
+                expect_equal(in_files(node, text), [], f"the files of node {node.number}")
+        refusal = cluster[1].weir("rm", kept, "--yes", status=FAILED).stderr
+        expect_words(refusal, "waiting timer")
+        fired = set_timer(cluster[1], "/t/a", query="delay=0s")["id"]
+        await_events(cluster[1], "/t/a", 1)
+        expect_words(cluster[1].weir("rm", fired, "--yes", status=None).stderr, "has fired")
+        cluster[1].weir("rm", "999999.1", "--yes", status=NOT_FOUND)
+        cluster.wait_equal()
+        for node in cluster.running():
+            expect_equal((waiting_ids(node), in_files(node, secrets[2])), ([kept], secrets[2:]))
+
+
+@test
+def the_manual_erases_the_timers_of_a_customer(folder: str) -> None:
+    server = Server(folder)
+    secrets = [secret(n) for n in range(6)]
+    set_timer(server, "/customers/42/.remind", secrets[0])
+    set_timer(server, "/customers/42", secrets[1])
+    cancel(server, set_timer(server, "/customers/42/cancelled", secrets[2])["id"])
+    set_timer(server, "/mail", secrets[3], "delay=1h&attr=customer=42")
+    kept = [
+        set_timer(server, "/customers/420", secrets[4])["id"],
+        set_timer(server, "/mail", secrets[5], "delay=1h&attr=customer=420")["id"],
+    ]
+    with Section("retention.md", "Removing events now", folder, {3000: server.port}) as section:
+        section.run_examples()
+    expect_equal((waiting_ids(server), in_files(server, *secrets)), (kept, secrets[4:]))
 
 
 @test
