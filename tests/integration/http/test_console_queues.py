@@ -63,7 +63,7 @@ def set_and_cancel(browser, node):
     browser.fill("[name=namespace]", "/mail/<i>" + "long" * 30)
     browser.fill("[name=data]", data)
     browser.fill("[name=attr]", "<b>=<i>")
-    for text in ("15", "15M", "today", "2030-02-30"):  # none of them may fire at once
+    for text in ("15", "15M", "today", "2030-02-30", "00:00"):  # none of them may fire at once
         enter(browser, "delay", text)
         browser.wait_for(".form-error", "Write a delay")
     enter(browser, "delay", "9999d")
@@ -102,6 +102,11 @@ def cancel_too_late(browser, node):
 
 def produce_at_a_local_time(browser, node):
     browser.click("#produce")
+    browser.press("Escape")
+    visit(browser, node, "events")
+    browser.click("#produce")
+    delay = browser.evaluate("document.querySelector('#produce-dialog [name=delay]').value")
+    expect_equal(delay, "", "the delay of an ordinary event")
     browser.fill("[name=namespace]", "/birthday")
     year = browser.evaluate("new Date().getFullYear()") + 2
     enter(browser, "delay", f"{year}-01-31 10:00")

@@ -194,15 +194,15 @@ export function askForToken() {
 
 /**
  * Produces an event or sets a timer, and opens it.
- * @param {string} delay is suggested if the form has none
+ * @param {string} delay is suggested
  * @param {(id: string) => string} addressOfEvent
  */
 export function askForEvent(delay, addressOfEvent = (id) => addressOf("events", { id })) {
-  fillForm("produce-dialog", {}).delay.value ||= delay;
+  fillForm("produce-dialog", { delay });
   showDialog("produce-dialog", async (field) => {
     const due = parseDue(field("delay").trim());
     if (!due) {
-      throw new Problem(400, "Write a delay (15m, 1h30m) or a time (14:30, 2030-01-31 14:30)");
+      throw new Problem(400, "Write a delay (1h30m), a later time today, or 2030-01-31 14:30");
     }
     const path = withQuery("events", {
       namespace: field("namespace").trim(),

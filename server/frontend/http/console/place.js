@@ -77,6 +77,7 @@ export function parsePlace(text) {
 
 /**
  * Returns the parameter that makes a timer, or nothing if the text is neither a delay nor a time.
+ * A time of day must lie ahead.
  * @param {string} text is empty for an event that appears at once
  * @returns {Query | undefined}
  */
@@ -86,7 +87,8 @@ export function parseDue(text) {
   }
   // The other forms of a place, such as "15M" or "today", would be in the past.
   const place = /[-:]/.test(text) ? parsePlace(text) : undefined;
-  return place && { at: place.text };
+  const hasPassed = place && !/^\d{4}-/.test(text) && Date.parse(place.text) < Date.now();
+  return place && !hasPassed ? { at: place.text } : undefined;
 }
 
 /**
