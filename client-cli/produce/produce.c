@@ -23,6 +23,7 @@
 
 enum {
     IN_FLIGHT_DEFAULT = 4096,
+    SHOW_TIMEOUT_MS = 3000,
     START_TIMEOUT_MS = 60000, // of streams
     LEADER_TIMEOUT_MS = 6000, // lets a single produce hear "no leader" from two nodes
 };
@@ -453,6 +454,32 @@ static int produce_drafts(struct producer *producer, const struct weir_draft *dr
     return producer_finish(producer);
 }
 
+// A repeat tells only an id, so the node is asked whether a timer waits under it.
+static void warn_if_no_timer_waits(const struct producer *producer)
+{
+    char id[WEIR_ID_TEXT_SIZE];
+    char cursor[WEIR_ID_TEXT_SIZE + sizeof "@."];
+    weir_id_format(producer->first, id);
+    snprintf(cursor, sizeof cursor, "@%" PRIu64 ".%u", producer->first.counter,
+             producer->first.actor);
+    const struct weir_request_options request = {.size = sizeof request, .after = cursor};
+    const struct weir_result *result;
+    const struct weir_timer *timer;
+    uint64_t ticket;
+    if (weir_timers_show(producer->weir, producer->first, &request, &ticket) != 0 ||
+        weir_wait_result(producer->weir, ticket, SHOW_TIMEOUT_MS, &result) != 0) {
+        return;
+    }
+    if (result->err == WEIR_ERR_NOT_FOUND) {
+        cli_say("warning: %s is not a waiting timer: it has fired or was erased, or the key "
+                "belongs to an ordinary event. A new timer needs a new key",
+                id);
+    } else if (result->err == 0 && weir_result_timer(result, &timer) == 0 && timer->is_cancelled) {
+        cli_say("warning: timer %s was cancelled, and will not fire. A new timer needs a new key",
+                id);
+    }
+}
+
 static int produce_and_warn(struct producer *producer, const char *name,
                             const struct weir_draft *drafts, size_t count)
 {
@@ -471,6 +498,10 @@ static int produce_and_warn(struct producer *producer, const char *name,
             "this namespace has numbered events, but without --expect the new %s no number, and "
             "the version stays %" PRIu64 "; --expect any gives the next number",
             count == 1 ? "event has" : "events have", version);
+    }
+    if (status == 0 && producer->is_repeat && producer->options->key &&
+        producer_sets_timers(producer->options) && !producer->options->is_quiet) {
+        warn_if_no_timer_waits(producer);
     }
     if (status == 0 && is_slip) {
         cli_say("%s", slip.text);

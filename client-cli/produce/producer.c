@@ -235,6 +235,7 @@ static int on_stored(struct producer *producer, const struct weir_produced *prod
     producer->version = produced->version;
     producer->due_ms = produced->due_ms;
     producer->is_repeat = produced->is_repeat;
+    producer->first = produced->first;
     struct produced_style style = {.is_json = producer->options->format == FORMAT_JSON,
                                    .shows_nodes = producer->options->replicas > 0,
                                    .is_timer = producer_sets_timers(producer->options)};

@@ -87,6 +87,7 @@ struct producer {
     uint64_t version;            // the number of the last event that was acknowledged; 0: none
     uint64_t due_ms;             // of the last timer that was acknowledged; 0: none
     bool is_repeat;              // the last result was that of an earlier request
+    struct weir_id first;        // of the last result
     uint64_t version_ticket;     // identifies the request of producer_ask_version; 0: none is open
     uint64_t version_found;
 };

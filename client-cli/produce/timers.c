@@ -284,6 +284,8 @@ static int run_action(const struct cli *cli, struct options *options)
         status = is_cancel                        ? cancel_timers(cli, options, weir, &output)
                  : options->action == ACTION_SHOW ? show_timer(cli, options, weir, &output)
                                                   : list_timers(cli, options, weir, &output);
+    } else if (is_cancel) {
+        cli_say("nothing was cancelled, so the timers may still fire: repeat the command");
     }
     output_deinit(&output);
     weir_free(weir);

@@ -94,6 +94,18 @@ def a_key_sets_its_timers_once(folder):
 
 
 @test
+def a_repeated_key_warns_if_no_timer_waits(folder: str) -> None:
+    server = Server(folder)
+    command = ("produce", "-n", "/a", "-d", "x", "--key")
+    (timer,) = server.weir(*command, "k", *LATER).lines
+    expect("warning" not in server.weir(*command, "k", *LATER).stderr, "a false warning")
+    server.weir("timers", "cancel", timer)
+    expect_words(server.weir(*command, "k", *LATER).stderr, "was cancelled", "new key")
+    server.weir(*command, "plain")
+    expect_words(server.weir(*command, "plain", *LATER).stderr, "not a waiting timer", "new key")
+
+
+@test
 def a_time_is_local_unless_it_has_a_zone(folder):
     server = Server(folder)
     year = time.gmtime().tm_year + 2
@@ -152,8 +164,12 @@ def transactions_set_and_cancel_timers(folder):
     expect_equal(
         (said[1], timer["ttl_ms"]), (f"/late: set timer {timer['id']}, due {timer['due']}", 1000)
     )
-    cancels = [{"namespace": name, "cancel": timer["id"]} for name in ("/o", "/late")]
-    expected = [f"/o: timer {timer['id']} is not waiting", f"/late: cancelled timer {timer['id']}"]
+    misnamed = [order, {"namespace": "/o", "cancel": timer["id"]}]
+    expect_words(transact(server, misnamed, status=FAILED).stderr, "another namespace")
+    expect_equal((len(server.events()), listed(server)), (1, [timer]))
+    event_id = server.events()[0]["id"]
+    cancels = [{"namespace": "/late", "cancel": each} for each in (event_id, timer["id"])]
+    expected = [f"/late: timer {event_id} is not waiting", f"/late: cancelled timer {timer['id']}"]
     expect_equal(transact(server, cancels).lines, expected)
     soon = {"namespace": "/o", "at": PAST, "expect": "any", "events": [{"data": "z"}]}
     (result,) = transact(server, [*cancels, soon], *JSON).json_lines()

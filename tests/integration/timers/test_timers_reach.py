@@ -62,6 +62,8 @@ def any_node_cancels_at_once_while_there_is_a_majority(folder):
         )
         for timer in (kept, "999999.1"):
             ask(alone, "DELETE", f"/timers/{timer}", status=503)
+        said = alone.weir("timers", "cancel", kept, status=None, seconds=60).stderr
+        expect("nothing was cancelled" in said, "the outcome is not said", said)
         alone.weir("produce", "-n", "/a", "--delay", "1ms", status=NOT_STORED)
         expect_equal(([t["id"] for t in waiting(alone)], alone.events()), ([kept], []))
 
