@@ -3,6 +3,7 @@
 #include "client-cli/common/matches.h"
 
 #include <assert.h>
+#include <string.h>
 
 #include "client-cli/common/command.h"
 #include "client-cli/common/views.h"
@@ -36,12 +37,21 @@ uint32_t matches_of_definition(const struct weir_definition *definition,
                        definition->any_attributes_count, true);
 }
 
-void matches_warn(const struct weir_attribute *attributes, size_t count)
+void matches_warn(const struct weir_attribute *attributes, size_t count,
+                  const struct weir_attribute *any_attributes, size_t any_count)
 {
     struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
     struct reason warning;
     uint32_t matches_count = add_matches(matches, 0, attributes, count, false);
     if (attribute_matches_conflict(matches, matches_count, "--attr-any", &warning)) {
         cli_say("warning: %s", warning.text);
+    }
+    for (size_t i = 0; i < any_count; i++) {
+        const struct bytes value = bytes_from(any_attributes[i].value);
+        if (value.length > 0 && memchr(value.data, ',', value.length)) {
+            cli_say("warning: a comma is part of the value, and does not list alternatives: "
+                    "repeat the option, as in --attr-any type=paid --attr-any type=expired");
+            return;
+        }
     }
 }

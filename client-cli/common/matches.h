@@ -15,5 +15,6 @@ uint32_t matches_of_read(const struct weir_subscribe_options *options,
 uint32_t matches_of_definition(const struct weir_definition *definition,
                                struct attribute_match matches_out[ATTRIBUTE_MATCHES_MAX]);
 
-// Warns on standard error if --attr gives one key two values.
-void matches_warn(const struct weir_attribute *attributes, size_t count);
+// Warns on standard error if --attr gives one key two values, or --attr-any seems to have a list.
+void matches_warn(const struct weir_attribute *attributes, size_t count,
+                  const struct weir_attribute *any_attributes, size_t any_count);

@@ -623,7 +623,8 @@ static int run(struct cli *cli, int argc, char **argv)
     subscribe->patterns_count = options.patterns.count;
     subscribe->attributes = options.attributes;
     subscribe->any_attributes = options.any_attributes;
-    matches_warn(subscribe->attributes, subscribe->attributes_count);
+    matches_warn(subscribe->attributes, subscribe->attributes_count, subscribe->any_attributes,
+                 subscribe->any_attributes_count);
     options.consumer.read = &options.read;
     int status = ambiguous_id_check(cli, options.start_id_option, options.start_id_text);
     if (status == 0) {

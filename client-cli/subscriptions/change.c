@@ -174,42 +174,6 @@ static int apply_change(const struct cli *cli, struct weir *weir,
     return output_end(output, output_text(output, "%s %s\n", VERBS[change->kind], change->name));
 }
 
-static int run_connected(const struct cli *cli, struct weir *weir,
-                         const struct change_options *options, struct output *output)
-{
-    struct preview preview = {0};
-    int status = find_preview(cli, weir, options, &preview);
-    if (status != 0) {
-        return status;
-    }
-    if (options->change.is_dry_run) {
-        return print_preview(output, options->format, &preview);
-    }
-    status = confirm_change(cli, options, &preview);
-    return status != 0 ? status : apply_change(cli, weir, options, &preview, output);
-}
-
-int change_run(const struct cli *cli, const struct change_options *options)
-{
-    const struct weir_change *change = &options->change;
-    if (change->kind == WEIR_CHANGE_DELETE && !change->is_dry_run && !options->is_sure &&
-        !confirm_can_ask()) {
-        return confirm_change(cli, options, &(struct preview){0}); // refuses without a node
-    }
-    struct weir *weir = NULL;
-    struct weir_options client = {.reconnect = WEIR_RECONNECT_NEVER};
-    int status = definition_open_node(cli, &client, options->change.name, &weir);
-    if (status != 0) {
-        return status;
-    }
-    struct output output;
-    output_init(&output, cli->signal);
-    status = run_connected(cli, weir, options, &output);
-    output_deinit(&output);
-    weir_free(weir);
-    return status;
-}
-
 static int apply_tuning(const struct cli *cli, struct weir *weir,
                         const struct change_options *options)
 {
@@ -239,6 +203,62 @@ static int apply_tuning(const struct cli *cli, struct weir *weir,
                           : "set needs all nodes to be newer than 1.0.0");
     }
     return change_report_refusal(options->change.name, result);
+}
+
+// A definition has no rate, so `create --rate' takes a second request.
+static int apply_rate(const struct cli *cli, struct weir *weir,
+                      const struct change_options *options)
+{
+    const struct weir_definition unchanged = {0};
+    struct change_options only_rate = *options;
+    only_rate.change.definition = &unchanged;
+    int status = apply_tuning(cli, weir, &only_rate);
+    if (status != 0) {
+        cli_say("the subscription exists, but may have no rate limit: run `weir subscriptions set "
+                "%s --rate'",
+                options->change.name);
+    }
+    return status;
+}
+
+static int run_connected(const struct cli *cli, struct weir *weir,
+                         const struct change_options *options, struct output *output)
+{
+    struct preview preview = {0};
+    int status = find_preview(cli, weir, options, &preview);
+    if (status != 0) {
+        return status;
+    }
+    if (options->change.is_dry_run) {
+        return print_preview(output, options->format, &preview);
+    }
+    status = confirm_change(cli, options, &preview);
+    if (status == 0) {
+        status = apply_change(cli, weir, options, &preview, output);
+    }
+    bool has_rate = options->pacing.rate_events != 0 && options->pacing.rate_events != WEIR_NO_RATE;
+    return status == 0 && has_rate ? apply_rate(cli, weir, options) : status;
+}
+
+int change_run(const struct cli *cli, const struct change_options *options)
+{
+    const struct weir_change *change = &options->change;
+    if (change->kind == WEIR_CHANGE_DELETE && !change->is_dry_run && !options->is_sure &&
+        !confirm_can_ask()) {
+        return confirm_change(cli, options, &(struct preview){0}); // refuses without a node
+    }
+    struct weir *weir = NULL;
+    struct weir_options client = {.reconnect = WEIR_RECONNECT_NEVER};
+    int status = definition_open_node(cli, &client, options->change.name, &weir);
+    if (status != 0) {
+        return status;
+    }
+    struct output output;
+    output_init(&output, cli->signal);
+    status = run_connected(cli, weir, options, &output);
+    output_deinit(&output);
+    weir_free(weir);
+    return status;
 }
 
 int change_run_set(const struct cli *cli, const struct change_options *options)

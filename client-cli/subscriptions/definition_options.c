@@ -163,7 +163,8 @@ static void add_any_attribute(void *input, const char *text, struct option_parse
 static void check_selection(void *input, struct option_parser *parser)
 {
     const struct definition_options *options = input;
-    matches_warn(options->attributes, options->definition.attributes_count);
+    matches_warn(options->attributes, options->definition.attributes_count, options->any_attributes,
+                 options->definition.any_attributes_count);
 }
 
 static const struct option_row selection_rows[] = {

@@ -449,6 +449,9 @@ static int take_places(struct exec *exec, bool is_created)
 static void on_attached(struct exec *exec, bool is_created)
 {
     exec->extend_at = clock_now(); // what runs was in flight before
+    if (!exec->has_attached && !is_created && !exec->backlog.name) { // a backlog says it itself
+        generation_tell_pause(&exec->member.generation, exec->member.weir, exec->member.name);
+    }
     int status = exec->has_attached ? 0 : take_places(exec, is_created);
     exec->has_attached = true;
     if (status != 0) {

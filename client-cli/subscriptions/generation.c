@@ -33,6 +33,12 @@ static void take(struct generation *generation, const char *name, const struct w
             .retry_delay_ms = row->definition->retry_delay_ms,
         };
         generation->has_tuning = true;
+        if (row->is_paused && generation->tells_pause) {
+            cli_say("subscription \"%s\" is paused: no job comes until `weir subscriptions set %s "
+                    "--resume'",
+                    name, name);
+        }
+        generation->tells_pause = false;
         bool is_paused = row->is_paused && generation->watches_pause;
         if (is_paused && !generation->is_paused) {
             cli_say("subscription \"%s\" is paused, so the held events wait too", name);
@@ -45,6 +51,12 @@ void generation_ask(struct generation *generation, struct weir *weir, const char
 {
     generation->is_due = generation->ticket != 0 ||
                          weir_subscriptions_show(weir, name, NULL, &generation->ticket) != 0;
+}
+
+void generation_tell_pause(struct generation *generation, struct weir *weir, const char *name)
+{
+    generation->tells_pause = true;
+    generation_ask(generation, weir, name);
 }
 
 void generation_watch_pause(struct generation *generation, struct weir *weir, const char *name,

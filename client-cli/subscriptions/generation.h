@@ -11,6 +11,7 @@ struct generation {
     bool is_due;                   // it is to be asked
     bool has_tuning;               // the last notice was an answer, and has filled `tuning`
     struct weir_definition tuning; // only the attempts, the ack wait and the retry delay
+    bool tells_pause;              // the next answer is to say whether the subscription is paused
     bool watches_pause;
     bool is_paused; // false unless it watches the pause
     struct instant watch_at;
@@ -23,6 +24,9 @@ void generation_notice(struct generation *generation, struct weir *weir, const c
 
 // Asks for the subscription now, or after the answer that is awaited.
 void generation_ask(struct generation *generation, struct weir *weir, const char *name);
+
+// Asks likewise, and says on standard error if the answer shows a pause.
+void generation_tell_pause(struct generation *generation, struct weir *weir, const char *name);
 
 // A group cannot hold back the events that a consumer repeats by itself. Call this at least once a
 // second: while `has_repeats` is true, it keeps `is_paused` up to date.

@@ -191,7 +191,7 @@ static const struct option_row rows[] = {
     {"rate", 0, "N/PERIOD", NULL,
      "Deliver at most N events in each period, evenly spaced, to all workers together: 100/1s, "
      "5/m; none removes the limit",
-     .set = set_rate, .actions = FOR(ACTION_SET)},
+     .set = set_rate, .actions = FOR(ACTION_CREATE) | FOR(ACTION_SET)},
     {0},
 };
 

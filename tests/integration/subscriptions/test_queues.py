@@ -209,6 +209,30 @@ def wrong_pauses_and_rates_change_nothing(folder: str) -> None:
         expect_equal(row["rate"], shown)
 
 
+@test
+def create_takes_a_rate(folder: str) -> None:
+    server = Server(folder)
+    server.weir("subscriptions", "create", "s", "--rate", "5/m", "--attempts", "3")
+    expect_equal((show(server)["rate"], show(server)["paused"]), ("5/1m", False))
+
+
+@test
+def exec_says_that_its_subscription_is_paused(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s")
+    patch(server, paused=True)
+    worker = server.weir_start("exec", "--subscription", "s", "--", "true")
+    wait_until(lambda: any("is paused" in each for each in worker.stderr.lines()), "the pause")
+
+
+@test
+def a_comma_in_an_alternative_causes_a_warning(folder: str) -> None:
+    server = Server(folder)
+    for command in ("consume",), ("subscriptions", "create", "s"):
+        said = server.weir(*command, "--attr-any", "type=A,B").stderr
+        expect("repeat the option" in said, "no warning", said)
+
+
 # --- Rate limits ----------------------------------------------------------------------------------
 
 
