@@ -193,6 +193,8 @@ def pattern_of(namespace: str) -> str:
 
 
 def seconds_of(duration: Duration) -> float:
+    if isinstance(duration, str):
+        raise TypeError(f"a duration is a number of seconds or a timedelta, not {duration!r}")
     return duration.total_seconds() if isinstance(duration, timedelta) else duration
 
 

@@ -236,6 +236,7 @@ def mistakes_are_refused(folder):
     raises(ValueError, client.produce, "/a", float("nan"))
     raises(ValueError, client.get_blob, "sha256-1")
     raises(TypeError, client.produce_batch, "/a", "text")
+    expect("timedelta" in str(raises(TypeError, client.produce, "/a", delay="15m")), "no advice")
     raises(TypeError, client.update, "/a", lambda _: {"a": 1})
     raises(TypeError, client.put_blob, "video.mp4")
     raises(TypeError, client.erase, "/a", before=False)
