@@ -609,7 +609,9 @@ def sets_lists_shows_and_cancels_timers(folder, package):
     client.fails("BadRequest", "timers", pattern="/a/**b")
 
     times = {"delay": 0}, {"at": "1970-01-01T00:00:00Z"}, {"delay": 0.2}
-    ids = [client.ask("produce", namespace="/c", data="x", **each)["timer"] for each in times]
+    timers = [client.ask("produce", namespace="/c", data="x", **each) for each in times]
+    # A past time is raised to the present, which may lie on either side of the first due time.
+    ids = [each["timer"] for each in sorted(timers, key=due_of)]
     fired = client.send("consume", patterns=["/c"], follow=True, limit=3).items()
     expect_equal([client.ask("cancel_timer", id=id) for id in ids], [False] * 3, "late cancels")
     stored = [(event["id"], event["attributes"]["timer"]) for event in node.events()]
