@@ -11,7 +11,8 @@ enum row_kind {
     ROW_PRODUCER,  // the newest request of a producer or key in the namespace
     ROW_FROM_TIME, // the first numbered event that is not before `from` (event_number_compare)
     // The timer whose id is in `producer` (event_id_encode_key), if its target is `name`, and it
-    // waits or is cancelled. `row.id` is its id, and `row.time_ms` its due time.
+    // waits or is cancelled. `row.id` is its id, and `row.time_ms` its due time. With another
+    // target, only `is_known` and `row` are set.
     ROW_TIMER,
 };
 

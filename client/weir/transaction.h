@@ -19,7 +19,7 @@ enum weir_part_kind {
     WEIR_PART_CHECK = 1,       // `name` must meet `expect`; needs the right to produce or consume
     WEIR_PART_TRIM_KEEP = 2,   // keeps the newest `number` numbered events of `name`
     WEIR_PART_TRIM_BEFORE = 3, // removes the events of `name` whose numbers are below `number`
-    WEIR_PART_CANCEL = 4, // cancels `timer`, whose target is `name`; never fails the transaction
+    WEIR_PART_CANCEL = 4, // cancels `timer`, whose target is `name`; another target is an error
 };
 
 // `size` is that of the struct, and the same for all elements of an array. The members that the
