@@ -147,7 +147,8 @@ static void check_all(struct parsing *parsing)
     for (const struct option_use *use = syntax->uses; use->set; use++) {
         check_set(parsing, *use);
     }
-    if (!syntax->is_offline) {
+    // More connection options may follow the command's name, and override the environment.
+    if (!syntax->is_offline && parsing->command != parsing->parser.cli->program) {
         check_set(parsing, (struct option_use){&connection_option_set});
     }
     check_set(parsing, (struct option_use){&syntax->options});

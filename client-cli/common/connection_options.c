@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 #include <time.h>
 
@@ -35,10 +36,36 @@ static void check_socket_path(void *input, const char *path, struct option_parse
     }
 }
 
+struct url_scheme {
+    const char *prefix;
+    const char *port; // of a URL that names none
+    bool has_tls;
+};
+
+// Narrows a node's URL to the part between the scheme and a final slash. NULL: it is not such a
+// URL.
+static const struct url_scheme *strip_url(const char **text, size_t *length)
+{
+    static const struct url_scheme schemes[] = {{"http://", "80", false},
+                                                {"https://", "443", true}};
+    for (size_t i = 0; i < sizeof schemes / sizeof *schemes; i++) {
+        size_t skipped = strlen(schemes[i].prefix);
+        if (*length >= skipped && strncasecmp(*text, schemes[i].prefix, skipped) == 0) {
+            *text += skipped;
+            *length -= skipped;
+            *length -= *length > 0 && (*text)[*length - 1] == '/' ? 1 : 0;
+            return &schemes[i];
+        }
+    }
+    return NULL;
+}
+
 // As an address of libweir; the length is at most CONNECTION_HOST_MAX.
 static void format_address(const char *text, size_t length, const char *port,
                            char out[CONNECTION_ADDRESS_SIZE])
 {
+    const struct url_scheme *scheme = strip_url(&text, &length);
+    port = scheme ? scheme->port : port;
     const char *colon = memchr(text, ':', length);
     bool is_ipv6 = colon && text[0] != '[' && memrchr(text, ':', length) != colon;
     bool has_port = colon && !is_ipv6 && !(text[0] == '[' && text[length - 1] == ']');
@@ -61,8 +88,22 @@ static bool next_host(const char **rest, const char **text_out, size_t *length_o
     return true;
 }
 
-// Returns how many there are.
-static size_t check_hosts(struct option_parser *parser, const char *list, const char *where)
+// Returns whether the text is a URL that asks for TLS. A refusal does not repeat the URL, because
+// it may hold a token.
+static bool check_url(struct option_parser *parser, const char *text, size_t length,
+                      const char *where)
+{
+    const struct url_scheme *scheme = strip_url(&text, &length);
+    if (scheme && (length == 0 || strcspn(text, "/?#@") < length)) {
+        option_refuse(parser, "%s: a node's URL is %sHOST:PORT, without a path, query or login",
+                      where, scheme->prefix);
+    }
+    return scheme && scheme->has_tls;
+}
+
+// Returns how many there are. Sets `has_tls` if one of them is an https URL.
+static size_t check_hosts(struct option_parser *parser, const char *list, const char *where,
+                          bool *has_tls)
 {
     const char *rest = list;
     const char *text;
@@ -72,6 +113,7 @@ static size_t check_hosts(struct option_parser *parser, const char *list, const 
         char address[CONNECTION_ADDRESS_SIZE];
         struct weir_address_parts parts;
         struct weir_reason reason = {0};
+        *has_tls |= check_url(parser, text, length, where);
         if (length == 0) {
             option_refuse(parser, "%s: empty host in '%s'", where, list);
         } else if (length > CONNECTION_HOST_MAX) {
@@ -96,7 +138,7 @@ static void check_count(struct option_parser *parser, size_t count, const char *
 void connection_options_add_hosts(struct connection_options *connection, const char *list,
                                   const char *option, struct option_parser *parser)
 {
-    connection->addresses_count += check_hosts(parser, list, option);
+    connection->addresses_count += check_hosts(parser, list, option, &connection->has_tls);
     check_count(parser, connection->addresses_count, option);
     if (connection->addresses_count <= CONNECTION_ADDRESSES_MAX) {
         connection->hosts[connection->hosts_count++] = list;
@@ -111,13 +153,30 @@ static const char *port_of_environment(void)
     return port && *port && strncmp(port, "tcp://", 6) != 0 ? port : NULL;
 }
 
+static const char *first_of(const char *given, const char *variable, const char *otherwise)
+{
+    const char *value = given ? given : getenv(variable);
+    return value && *value ? value : otherwise;
+}
+
+// NULL: the connection uses TCP.
+static const char *socket_path_of(const struct connection_options *connection)
+{
+    bool is_tcp = connection->hosts_count > 0 || connection->port;
+    return is_tcp && !connection->socket_path
+               ? NULL
+               : first_of(connection->socket_path, "WEIR_SOCKET", NULL);
+}
+
 static void check_environment(void *input, struct option_parser *parser)
 {
-    const struct connection_options *connection = input;
+    struct connection_options *connection = input;
     const char *host = getenv("WEIR_HOST");
     const char *port = port_of_environment();
     if (connection->hosts_count == 0 && host && *host) {
-        check_count(parser, check_hosts(parser, host, "WEIR_HOST"), "WEIR_HOST");
+        bool has_tls = false;
+        check_count(parser, check_hosts(parser, host, "WEIR_HOST", &has_tls), "WEIR_HOST");
+        connection->has_tls |= has_tls && !socket_path_of(connection);
     }
     if (!connection->port && port) {
         check_port(parser, port, "WEIR_PORT");
@@ -140,7 +199,8 @@ static void check_port_option(void *input, const char *text, struct option_parse
 
 static const struct option_row rows[] = {
     {"host", 'H', "HOST[,...]", &connection_group,
-     "Node to connect to, as HOST or HOST:PORT. With several nodes of one cluster: the first that "
+     "Node to connect to, as HOST, HOST:PORT or URL. With several nodes of one cluster: the first "
+     "that "
      "answers, and another one when it goes down (default: $WEIR_HOST or localhost)",
      .set = add_hosts, .label = "-H", .is_usual = true},
     {"port", 'p', "PORT", &connection_group,
@@ -176,12 +236,6 @@ static const struct option_row rows[] = {
 
 const struct option_set connection_option_set = {rows, check_environment,
                                                  .is_for_connection = true};
-
-static const char *first_of(const char *given, const char *variable, const char *otherwise)
-{
-    const char *value = given ? given : getenv(variable);
-    return value && *value ? value : otherwise;
-}
 
 bool connection_options_has_token(const struct connection_options *connection)
 {
@@ -287,10 +341,7 @@ static void add_addresses(struct connection_addresses *addresses, const char *li
 void connection_options_addresses(const struct connection_options *connection,
                                   struct connection_addresses *addresses)
 {
-    bool is_tcp = connection->hosts_count > 0 || connection->port;
-    const char *path = is_tcp && !connection->socket_path
-                           ? NULL
-                           : first_of(connection->socket_path, "WEIR_SOCKET", NULL);
+    const char *path = socket_path_of(connection);
     const char *port =
         connection->port || connection->is_remote ? connection->port : port_of_environment();
     port = port ? port : "3000";

@@ -61,6 +61,21 @@ def every_way_to_ask_for_tls(folder):
 
 
 @test
+def an_https_url_asks_for_tls(folder: str) -> None:
+    setting = Setting(folder)
+    url, trusted = f"https://{setting.at}", {"SSL_CERT_FILE": setting.authority.file}
+    run_weir("-H", url, "produce", "-n", "/a", "-d", "x", env={**trusted, "WEIR_TLS": "0"})
+    worker = ("exec", "--subscription", "s", "-n", "/a", "--attempts", "1", "--stop-when-empty")
+    child = ("--", CLI, "consume", "-n", "/a", "--output", "raw")
+    expect_equal(run_weir("-H", url, *worker, *child, env=trusted).stdout, "x\n", "its command")
+    by_variable = {**trusted, "WEIR_HOST": url}
+    run_weir("ping", env=by_variable)
+    plain = f"http://{setting.at}"
+    result = run_weir("ping", "-H", plain, env=by_variable, status=NO_CONNECTION)
+    expect("use --tls" in result.stderr, "the unused variable has counted", result)
+
+
+@test
 def certificate_that_has_expired(folder):
     setting = Setting(folder, end="20210203000000Z")
     setting.refused("has expired (2021-02-03 00:00 UTC)", "renew it")

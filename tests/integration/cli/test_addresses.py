@@ -28,6 +28,17 @@ def lines_of(first, count):
 
 
 @test
+def a_node_may_be_named_by_its_url(folder: str) -> None:
+    server = Server(folder)
+    url, nowhere = f"http://127.0.0.1:{server.port}", free_port()
+    run_weir("-H", url, "produce", "-n", "/a", "-d", "first")
+    run_weir("produce", "-n", "/a", "-d", "second", env={"WEIR_HOST": url + "/"})
+    mixed = f"http://[::1]:{nowhere},127.0.0.1:{nowhere},{url.upper()}"
+    read = run_weir("consume", "-H", mixed, "-p", str(nowhere), "-n", "/a", "--output", "raw")
+    expect_equal(read.stdout, "first\nsecond\n", "the events")
+
+
+@test
 def consume_goes_on_with_its_cursor(folder):
     with Cluster(folder, 3) as cluster:
         wanted = lines_of(0, 2000)

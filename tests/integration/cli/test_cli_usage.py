@@ -36,10 +36,18 @@ def a_wrong_guess_gets_the_right_spelling(_):
         ("subscriptions list --json", "-o json"),
     ):
         refused(line.split(), hint)
-    url = "http://127.0.0.1:" + NOWHERE["WEIR_PORT"]
-    for words, env in (("-H", url), NOWHERE), ((), {"WEIR_HOST": url}):
-        result = run_weir("status", *words, env=env, status=NO_CONNECTION)
-        expect("is a URL" in result.stderr, "the cause", result)
+
+
+@test
+def a_url_names_only_a_node(_: str) -> None:
+    at = "127.0.0.1:" + NOWHERE["WEIR_PORT"]
+    for rest in ("", f"{at}/events", f"{at}?token=secret", f"weir:secret@{at}"):
+        for words, env in (("-H", f"http://{rest}"), {}), ((), {"WEIR_HOST": f"https://{rest}"}):
+            result = run_weir("status", *words, env=env, status=USAGE)
+            expect("without a path" in result.stderr, "the cause", result)
+            expect("secret" not in result.stderr, "the token is shown", result)
+    result = run_weir("status", "-H", f"redis://{at}", status=NO_CONNECTION)
+    expect("is a URL" in result.stderr, "the cause", result)
 
 
 @test
