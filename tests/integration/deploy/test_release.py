@@ -157,6 +157,19 @@ def check_npm_package(release, place, tarball):
         call("diff", "--recursive", f"{tarball}/{name}", f"{top}/{name}")
 
 
+def check_client_readmes(release: str) -> None:
+    """They name pages that the release has, and have no link that leaves the package."""
+    with tarfile.open(only_file(release, "weir-manual-*.tar.gz")) as manual:
+        pages = {name.partition("/")[2] for name in manual.getnames()}
+    with zipfile.ZipFile(only_file(release, "weir_client-*.whl")) as wheel:
+        [metadata] = (wheel.read(name) for name in wheel.namelist() if name.endswith("/METADATA"))
+    npm_readme = call("tar", "-xOf", only_file(release, "weir-client-*.tgz"), "package/README.md")
+    for text in (metadata.decode(), npm_readme):
+        named = set(re.findall(r"`(docs/[\w-]+\.md)", text))
+        expect(named and named <= pages, "the pages that a README names", named - pages)
+        expect("](../" not in text, "a link leaves the package")
+
+
 def make_libfyaml(folder, version):
     """A library that only reports its version."""
     prefix = os.path.join(folder, "libfyaml-" + version)
@@ -190,6 +203,7 @@ def a_release_is_reproducible_and_its_programs_run_once_installed(folder):
         expect("weir/py.typed" in wheel.namelist(), "the wheel", wheel.namelist())
     with tarfile.open(only_file(first, "weir-client-*.tgz")) as package:
         expect("package/src/index.js" in package.getnames(), "npm's package", package.getnames())
+    check_client_readmes(first)
 
     root = os.path.join(folder, "root")
     make_bare_root(root)
