@@ -91,8 +91,9 @@ http_origins: []
 # name was made to lead here. [WEIR_HTTP_NAMES, separated by commas]
 http_names: []
 
-# true: events that come over HTTP keep their request's traceparent header as an attribute.
-# [WEIR_HTTP_TRACEPARENT]
+# true: events that come over HTTP keep their request's traceparent header as an attribute, if it is
+# valid, also in transactions. An event goes without it if it has its own, is near a limit of
+# attributes, or is in a request of over 8 MiB. [WEIR_HTTP_TRACEPARENT]
 http_traceparent: false
 
 # Who may use the Redis protocol, which the same addresses speak. local: this machine, and others only when

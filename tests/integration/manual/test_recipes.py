@@ -12,7 +12,7 @@ import shutil
 from pathlib import Path
 
 from harness.pages import Section, read_page
-from harness.weir_test import CLI, READY, ROOT, SERVER, Process, Server
+from harness.weir_test import READY, ROOT, SERVER, Process, Server
 from harness.weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
 from harness.weir_test import wait_until
 
@@ -147,22 +147,9 @@ def a_reference_leads_to_its_event(folder):
 
 
 @test
-def the_drop_in_records_starts_and_stops(folder):
-    server = Server(folder)
-    with recipe("Start and stop events", folder, server) as section:
-        drop_in = section.block("ini").replace("/usr/bin/weir", CLI)
-        with open(os.path.join(folder, "node.service"), "w", encoding="utf-8") as unit:
-            unit.write(unit_text("weir-server.service") + drop_in)
-        said = section.run("systemd-analyze verify --man=no ./node.service 2>&1")
-        expect("node.service" not in said, "systemd complains about the unit", said)
-        commands = dict(re.findall(r"^(\w+)=-(.*)$", drop_in.replace("%H", "db1"), re.M))
-        section.run(commands["ExecStartPost"])
-        server.kill()
-        section.run(f"! {commands['ExecStop']}")
-        server.start()
-        section.run(commands["ExecStartPost"])
-        section.run(commands["ExecStop"])
-    expect_equal(data_of(server.restart(), "/nodes/db1"), ["started", "started", "stopping"])
+def the_test_of_an_application_passes(folder: str) -> None:
+    with recipe("Testing an application", folder, Server(folder)) as section:
+        section.run_examples()
 
 
 @test
