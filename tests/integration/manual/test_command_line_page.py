@@ -35,7 +35,7 @@ def it_lists_every_variable_that_weir_reads(_):
     code = "".join(path.read_text(encoding="utf-8") for path in sources)
     read = set(re.findall(r'(?:getenv\(|first_of\([^"\n]*)"([A-Z_]+)"', code))
     listed = re.findall(r"`([A-Z_]+)[`=]", section("Connecting") + section("Environment"))
-    expect_equal(set(listed), read)
+    expect_equal(set(listed), read | {"NOTIFY_SOCKET"})  # proto/os/service_manager.c reads that
 
 
 @test
