@@ -178,6 +178,7 @@ int main(int argc, char **argv)
     snprintf(name, sizeof name, "weir %s", arguments.command->name);
     argv[arguments.command_index] = name;
     cli.wake_fd = readable;
+    cli.only_administers = arguments.command->task == TASK_OPERATE;
     int status = arguments.command->run(&cli, argc - arguments.command_index,
                                         argv + arguments.command_index);
     for (size_t i = 0; i < CURSOR_USES_COUNT; i++) {

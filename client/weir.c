@@ -98,6 +98,7 @@ static int take_options(struct weir *weir, const struct weir_options *options,
     weir->wake_fd = options->wake_fd > 0 ? options->wake_fd : -1;
     weir->reconnect = options->reconnect;
     weir->continues_on_gone = options->on_gone == WEIR_ON_GONE_CONTINUE;
+    weir->only_administers = options->only_administers != 0;
     weir->has_token = options->token != NULL;
     uint64_t seed = options->seed ? options->seed : (uint64_t)weir->now.ns;
     int err = options->token ? token_parse(options->token, weir->token, reason) : 0;
@@ -252,6 +253,7 @@ int weir_connected(struct weir *weir, int64_t now_ns)
         .hello_timeout_ms = weir->connect_timeout_ms,
         .silence_ms = weir->silence_ms,
         .continues_on_gone = weir->continues_on_gone,
+        .only_administers = weir->only_administers,
     };
     int err = core_new(&config, weir->now, &connection->core);
     if (err != 0) {

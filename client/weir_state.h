@@ -54,6 +54,7 @@ struct weir {
     int wake_fd;
     enum weir_reconnect reconnect;
     bool continues_on_gone;
+    bool only_administers;
 
     enum weir_want want;
     struct instant now;   // as it was told last

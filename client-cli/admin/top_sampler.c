@@ -100,6 +100,7 @@ static int connect_to(const struct top_sampler *sampler, const char *address,
         .connect_timeout_ms = MEMBER_WAIT_MS,
         .wake_fd = sampler->cli->wake_fd,
         .reconnect = WEIR_RECONNECT_NEVER,
+        .only_administers = true,
     };
     char token[CONNECTION_TOKEN_SIZE];
     struct weir_reason why = {0};

@@ -142,6 +142,7 @@ int cli_open_peer(const struct cli *cli, struct weir_options *options, int64_t t
                                       ? cli->connection.connect_timeout_ms
                                       : CONNECT_TIMEOUT_MS;
     options->wake_fd = cli->wake_fd;
+    options->only_administers = cli->only_administers;
     options->on_gone = cli->connection.fails_on_gone ? WEIR_ON_GONE_FAIL : WEIR_ON_GONE_CONTINUE;
     int err = connection_options_secure(&cli->connection, options, token, &why);
     if (err != 0) {

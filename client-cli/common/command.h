@@ -38,6 +38,7 @@ struct cli {
     const struct command *program;            // `weir' itself
     struct buffer cursors[CURSOR_USES_COUNT]; // see http_cursors.h
     char cursors_cluster[WEIR_UUID_TEXT_SIZE];
+    bool only_administers; // as in struct weir_options
 };
 
 // The headings under which `weir --help' lists the commands.

@@ -530,6 +530,7 @@ static int run(struct cli *cli, int argc, char **argv)
     struct options options = {0};
     definition_options_init(&options.definition);
     command_parse(&command_subscriptions, cli, argc, argv, &options);
+    cli->only_administers = options.action != ACTION_REPLAY;
     struct weir *weir = NULL;
     int status = make_sure(cli, &options);
     if (is_about_parked(&options)) {

@@ -20,6 +20,7 @@ struct core_config {
     uint32_t silence_ms;       // fails when nothing was heard for so long while something is
                                // awaited, a ping included: 20 s
     bool continues_on_gone;    // announces FEATURE_GONE
+    bool only_administers;     // announces FEATURE_ADMINISTERS
 };
 
 enum notice_kind {

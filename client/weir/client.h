@@ -82,6 +82,10 @@ struct weir_options {
     bool insecure;     // for weir_open: also to others, where everyone on the way can read it
 
     uint64_t on_gone; // an enum weir_on_gone; this wide, so that it lies past 0.2.0's padding
+
+    // The client neither produces nor reads events. If its token has --admin or --monitor, a node
+    // that has its maximum of connections still accepts it.
+    uint64_t only_administers; // 0 or 1
 };
 
 // Makes a client that does no I/O. Nothing happens before the first weir_tick. `now_ns`: see

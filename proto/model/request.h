@@ -63,6 +63,7 @@ enum feature {
     FEATURE_SAFE_POINTS = 1 << 8,  // a node that announces it accepts `safe_point_events`
     FEATURE_LAST_ID = 1 << 9,      // a node that announces it reads the last id of a produce
     FEATURE_QUEUES = 1 << 10, // a node that announces it knows timers, and what FORMAT_TIMERS adds
+    FEATURE_ADMINISTERS = 1 << 11, // moves no events, so a full node may give it a reserved place
 };
 
 enum { TOKEN_LENGTH = 32 };

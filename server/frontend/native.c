@@ -32,7 +32,7 @@ enum {
     HEAD_BYTES_MAX = 512,        // of a message without its views: numbers, names, uuids
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                       FEATURE_GONE | FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
-                      FEATURE_SAFE_POINTS | FEATURE_LAST_ID | FEATURE_QUEUES,
+                      FEATURE_SAFE_POINTS | FEATURE_LAST_ID | FEATURE_QUEUES | FEATURE_ADMINISTERS,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";
@@ -280,10 +280,12 @@ static void name_client(struct native *native, struct bytes name)
     session_set_client(native->session, text.text);
 }
 
-static bool find_reserved_place(struct native *native)
+// Other clients are refused at their hello, so that they try another node or fail at once.
+static bool find_reserved_place(struct native *native, uint32_t features)
 {
     const struct session *session = native->session;
-    if (!session_valid_token(session) || !session_may_monitor(session)) {
+    if (!(features & FEATURE_ADMINISTERS) || !session_valid_token(session) ||
+        !session_may_monitor(session)) {
         return false;
     }
     native->served_at = service_now(native->service);
@@ -292,10 +294,11 @@ static bool find_reserved_place(struct native *native)
 }
 
 // Ends the connection if the node or the client's token has no place for it.
-static int claim_places(struct native *native, uint64_t id)
+static int claim_places(struct native *native, const struct request *request)
 {
+    uint64_t id = request->id;
     struct reason why;
-    if (native->no_place != NULL && !find_reserved_place(native)) {
+    if (native->no_place != NULL && !find_reserved_place(native, request->hello.features)) {
         return end_with(native, id, WIRE_BUSY, ERR_BUSY, native->no_place);
     }
     if (!session_take_place(native->session, &native->frontend.place, &why)) {
@@ -333,7 +336,7 @@ static int take_hello(struct native *native, const struct request *request)
     name_client(native, hello->client_name);
     session_set_features(native->session, hello->features & SERVER_FEATURES);
     native->failure = session_set_token(native->session, hello->token);
-    if (native->failure != 0 || claim_places(native, request->id) != 0) {
+    if (native->failure != 0 || claim_places(native, request) != 0) {
         return native->failure;
     }
     struct session_item item = {0};

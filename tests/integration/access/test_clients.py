@@ -29,6 +29,7 @@ from harness.weir_test import (
 ALL = ("--produce", "**", "--consume", "**")
 NONE = "(none)"
 ACCESS_CLIENTS = 7
+FEATURE_ADMINISTERS = 2048
 
 
 def add_token(node: Server, name: str, *options: str) -> str:
@@ -61,14 +62,14 @@ def wait_connections(node: Server, expected: dict[str, int]) -> None:
     wait_until(has_them, f"the connections {expected}")
 
 
-def say_hello(node: Server, token: str) -> tuple[wire.Connection, list[Any]]:
+def say_hello(node: Server, token: str, features: int = 0) -> tuple[wire.Connection, list[Any]]:
     connection = wire.Connection(node, hello=False)
     secret = base64.urlsafe_b64decode(token.removeprefix("weir_") + "=")
-    return connection, connection.ask(wire.HELLO, 1, 1, "test", 0, secret)
+    return connection, connection.ask(wire.HELLO, 1, 1, "test", features, secret)
 
 
-def native(node: Server, token: str) -> wire.Connection:
-    connection, reply = say_hello(node, token)
+def native(node: Server, token: str, features: int = 0) -> wire.Connection:
+    connection, reply = say_hello(node, token, features)
     expect_equal(reply[0], wire.R_HELLO, f"the kind of {reply}")
     return connection
 
@@ -330,10 +331,7 @@ def check_full_node(server: Server, *options: str) -> None:
         expect(b"connections_max" in refusal(server, line, full[name]), line)
     expect("weir clients" in server.weir(*options, "status", env=watch).stdout, "no alarm")
     expect_equal(server.weir(*options, "clients", env=watch).lines[1].split()[:2], ["shop", "5"])
-    for words in ("consume", "--tail", "--no-reconnect"), ("produce", "-n", "/a", "-d", "x"):
-        command = server.weir_start(*options, *words, env=admin)
-        command.stderr.wait_line("connections_max", 30)
-        command.kill()
+    server.weir(*options, "subscriptions", "list", env=admin)
     server.weir(*options, "access", "remove", "shop", env=admin)
     for tail in full["tails"]:
         read_to_end(tail)
@@ -363,14 +361,33 @@ def a_full_node_does_so_with_tls(folder: str) -> None:
 
 
 @test
+def a_full_node_refuses_an_administrators_other_commands_at_once(folder: str) -> None:
+    server = Server(folder, env={"WEIR_CONNECTIONS_MAX": "5"})
+    full = full_node(server)
+    for words in (
+        ("produce", "-n", "/a", "-d", "x"),
+        ("produce", "-n", "/a", "-d", "x", "--key", "k"),
+        ("consume", "--tail", "--no-reconnect"),
+        ("backup", f"{folder}/backup"),
+        ("ping",),
+    ):
+        result = server.weir(*words, env={"WEIR_TOKEN": full["admin"]}, status=3)
+        expect("connections_max" in result.stderr, "no cause", result)
+    connection, reply = say_hello(server, full["admin"])
+    connection.expect_error(reply, wire.BUSY)
+    reserved = native(server, full["admin"], FEATURE_ADMINISTERS)
+    reserved.expect_error(reserved.produce(wire.event("/a", b"x")), wire.BUSY)
+
+
+@test
 def idle_monitors_neither_keep_administrators_out_nor_stay(folder: str) -> None:
     server = Server(folder, env={"WEIR_CONNECTIONS_MAX": "5"})
     full = full_node(server)
-    busy = native(server, full["watch"])
-    idle = [native(server, full["watch"]) for _ in range(7)]
-    connection, reply = say_hello(server, full["watch"])
+    busy = native(server, full["watch"], FEATURE_ADMINISTERS)
+    idle = [native(server, full["watch"], FEATURE_ADMINISTERS) for _ in range(7)]
+    connection, reply = say_hello(server, full["watch"], FEATURE_ADMINISTERS)
     connection.expect_error(reply, wire.BUSY)
-    admin = native(server, full["admin"])
+    admin = native(server, full["admin"], FEATURE_ADMINISTERS)
 
     def is_closed_despite_pings() -> bool:
         expect(busy.ask(wire.ACCESS, ACCESS_CLIENTS, "", b"", 0)[0] != wire.R_ERROR, "no list")
