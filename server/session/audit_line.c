@@ -76,8 +76,9 @@ static bool is_base64url(uint8_t byte)
            (byte >= '0' && byte <= '9') || byte == '-' || byte == '_';
 }
 
-// Returns the length of the token or derived token with which the text begins, or 0.
-static size_t token_length(struct bytes text)
+// Returns the length of the token or derived token with which the text begins, or 0. If the text
+// has lost its end, the start of a token counts too.
+static size_t token_length(struct bytes text, bool is_cut)
 {
     size_t prefix = strlen(TOKEN_PREFIX);
     if (text.length < prefix || memcmp(text.data, TOKEN_PREFIX, prefix) != 0) {
@@ -90,15 +91,15 @@ static size_t token_length(struct bytes text)
     while (end < text.length && is_base64url(text.data[end])) {
         end++;
     }
-    return end - prefix >= SECRET_LENGTH_MIN ? end : 0;
+    return end - prefix >= SECRET_LENGTH_MIN || (is_cut && end == text.length) ? end : 0;
 }
 
 enum { PIECE_SIZE = 16 };
 
 // Writes how the first character or token of the text is shown. Returns its length in the text.
-static size_t show_next(struct bytes text, char out[PIECE_SIZE])
+static size_t show_next(struct bytes text, bool is_cut, char out[PIECE_SIZE])
 {
-    size_t length = token_length(text);
+    size_t length = token_length(text, is_cut);
     if (length > 0) {
         snprintf(out, PIECE_SIZE, TOKEN_PREFIX "[hidden]");
         return length;
@@ -120,12 +121,13 @@ static void put_value(struct writer *to, const struct audit_field *field, size_t
     put_text(to, "\"");
     size_t end = to->length + bytes_max;
     size_t at = 0;
+    bool is_cut = field->length > AUDIT_VALUE_BYTES_MAX;
     while (at < field->length && to->length < end) {
         char piece[PIECE_SIZE];
-        at += show_next(bytes_of(field->value + at, field->length - at), piece);
+        at += show_next(bytes_of(field->value + at, field->length - at), is_cut, piece);
         put_text(to, piece);
     }
-    put_text(to, at < field->length || field->length > AUDIT_VALUE_BYTES_MAX ? "\\...\"" : "\"");
+    put_text(to, at < field->length || is_cut ? "\\...\"" : "\"");
 }
 
 void audit_line_format(const struct audit_line *line, char out[AUDIT_LINE_BYTES_MAX + 1])

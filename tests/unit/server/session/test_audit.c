@@ -123,6 +123,21 @@ START_TEST(values_are_escaped_and_tokens_hidden)
 }
 END_TEST
 
+START_TEST(a_token_at_the_end_of_a_shortened_value_is_hidden)
+{
+    const char *token = "weir_" SECRET;
+    char filler[AUDIT_VALUE_BYTES_MAX];
+    memset(filler, '/', sizeof filler);
+    for (size_t kept = 1; kept <= strlen(token); kept++) {
+        struct audit_line line;
+        audit_line_init(&line, "act");
+        audit_line_add(&line, "path", bytes_of(filler, sizeof filler - kept));
+        audit_line_extend(&line, bytes_of_text(token));
+        ck_assert_ptr_null(strstr(format(&line), "weir_0"));
+    }
+}
+END_TEST
+
 START_TEST(the_longest_values_leave_room_for_all_fields)
 {
     uint8_t value[4 * AUDIT_VALUE_BYTES_MAX];
@@ -150,6 +165,7 @@ int main(void)
     suite_add(suite, each_request_is_an_act_or_is_listed);
     suite_add(suite, dry_runs_are_not_acts);
     suite_add(suite, values_are_escaped_and_tokens_hidden);
+    suite_add(suite, a_token_at_the_end_of_a_shortened_value_is_hidden);
     suite_add(suite, the_longest_values_leave_room_for_all_fields);
     return check_main(suite);
 }
