@@ -26,12 +26,14 @@ REPLAYED += "jq -c '.events[].lease |= type' job"
 CORRECTED["3ccab51"] = {
     (REPLAYED, ".events[0].attributes"): "a replayed event could not be told from a new one",
 }
+
 NARROWED = "curl -s -w '\\n%{http_code} %{content_type}\\n' "
 NARROWED += """-H "Authorization: Bearer $(cat admin.token)" -X PUT """
 NARROWED += """-d '{"consume":["/bank/**"]}' """
 NARROWED += '"127.0.0.1:$WEIR_PORT/tokens/teller/rights"'
-for narrowing in ("c074c96", "a123281b"):
-    CORRECTED[narrowing][NARROWED, ".text"] = "the text did not say which rights the change drops"
+# Its text now also says which rights the change drops.
+CHANGED = "changed token teller"
+DROPPED = "; it no longer has: produce /bank/**"
 
 # DELETE was a wrong method. Now it is refused because the script is no administrator.
 DELETE = "curl -s -w '\\n%{http_code} %{content_type}\\n' -X DELETE "
@@ -136,6 +138,8 @@ def check_session(folder, version, weir, server):
     for step in recorded:
         if step["run"] == DELETE and server == SERVER:
             step["stdout"] = REFUSED_DELETE
+        if step["run"] == NARROWED and server == SERVER:
+            step["stdout"] = [line.replace(CHANGED, CHANGED + DROPPED) for line in step["stdout"]]
         if "/events" in step["run"] and server == SERVER:
             step["stdout"] = [
                 f"{line}; charset=utf-8" if line in STREAMS else line for line in step["stdout"]
