@@ -82,11 +82,11 @@ type connection struct {
 
 func (c *connection) Write(p []byte) (int, error) {
 	x := c.user.Load()
-	wasSent := x.sent.Swap(true)
+	start, wasSent := time.Now(), x.sent.Swap(true)
 	n, err := c.Conn.Write(p)
 	switch {
 	case err == nil:
-		x.uploaded()
+		x.uploaded(time.Since(start))
 	case n == 0 && !wasSent:
 		x.sent.Store(false)
 	default:

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -127,6 +128,52 @@ func TestSharedRequestEndsWhenAllItsCallersHaveLeft(t *testing.T) {
 		}
 	}
 	<-shared.ended
+}
+
+// A writerFunc lets a test act on a client's log.
+type writerFunc func()
+
+func (f writerFunc) Write(p []byte) (int, error) {
+	f()
+	return len(p), nil
+}
+
+func TestSharedRequestHoldsNoPlaceWhileItLogs(t *testing.T) {
+	var client *Client
+	var hadLane atomic.Bool
+	logger := slog.New(slog.NewTextHandler(writerFunc(func() {
+		lane := client.nodes[0].lanes.tryTake() // as a handler would that produces its records
+		hadLane.Store(lane != nil)
+		lane.release()
+	}), nil))
+	client, arrivals := scripted(t, Config{Logger: logger})
+	lane := fillLanes(client, arrivals)
+	call := beginInQueue(context.Background(), client, "a")
+	lane.answer <- `{"id":"1"}`
+	(<-arrivals).answer <- `{"id":"0000000000000000000100007","mixed":true}`
+	if got := <-call; got.err != nil || !hadLane.Load() {
+		t.Errorf("the outcome is %v, and a lane was free: %v", got, hadLane.Load())
+	}
+}
+
+func TestCanceledLargeUploadsLeaveAFrozenNode(t *testing.T) {
+	frozen, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer frozen.Close()
+	url := "http://" + frozen.Addr().String()
+	client, _ := New(Config{URLs: []string{url, url}, Timeout: 5 * time.Second})
+	for range 20 {
+		// The body goes into the network's buffers only after the wait for 100 Continue.
+		ctx, cancel := context.WithCancel(context.Background())
+		time.AfterFunc(1500*time.Millisecond, cancel)
+		_, _ = client.Produce(ctx, "/a", make([]byte, 2*largeBody))
+		if client.choose(ctx) != client.nodes[0] {
+			return
+		}
+	}
+	t.Error("the client stays at the frozen node")
 }
 
 func TestFullPoolNamesItsSetting(t *testing.T) {

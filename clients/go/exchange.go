@@ -62,7 +62,7 @@ type exchange struct {
 	node     *node
 	limits   limits
 	upload   time.Duration // replaces limits.answer until the head of the answer
-	began    time.Time     // when it got its connection
+	writing  time.Duration // the total time of its writes
 	sent     atomic.Bool   // the request may have reached the node
 	response *http.Response
 	watchdog *time.Timer
@@ -81,7 +81,6 @@ func (x *exchange) start(ctx context.Context, via *http.Transport, r request, h 
 		&httptrace.ClientTrace{
 			GetConn: func(string) { x.watchdog.Stop() }, // dial has its own limits
 			GotConn: func(info httptrace.GotConnInfo) {
-				x.began = time.Now()
 				x.watchdog.Reset(x.upload)
 				info.Conn.(*connection).user.Store(x)
 			},
@@ -99,10 +98,10 @@ func (x *exchange) start(ctx context.Context, via *http.Transport, r request, h 
 	return err
 }
 
-// uploaded notes that a part of the request was written.
-func (x *exchange) uploaded() {
+// uploaded notes that a part of the request was written, which took this long.
+func (x *exchange) uploaded(took time.Duration) {
 	x.watchdog.Reset(x.upload)
-	if time.Since(x.began) > bufferTime {
+	if x.writing += took; x.writing > bufferTime {
 		x.node.clearSilence()
 	}
 }

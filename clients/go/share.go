@@ -141,10 +141,13 @@ func (c *Client) gather() {
 			connection, err = c.await(ctx, n, &n.places, forever)
 		}
 	}
-	defer lane.release()
-	defer connection.release()
+	release := func() {
+		connection.release()
+		lane.release()
+	}
+	defer release()
 	if sharers, body := c.takeSharers(cancel); len(sharers) > 0 {
-		first, err := c.sendShared(ctx, n, sharers, body)
+		first, err := c.sendShared(ctx, n, sharers, body, release)
 		answerSharers(sharers, first, err)
 	}
 }
@@ -174,9 +177,10 @@ func (c *Client) takeSharers(cancel context.CancelFunc) ([]*sharer, []byte) {
 	return r.sharers, body
 }
 
-// sendShared makes the only attempt at a shared request.
+// sendShared makes the only attempt at a shared request. It calls release before it logs, because
+// the logger may produce events.
 func (c *Client) sendShared(
-	ctx context.Context, n *node, sharers []*sharer, body []byte,
+	ctx context.Context, n *node, sharers []*sharer, body []byte, release func(),
 ) (Produced, error) {
 	call := c.newCall(c.timeout)
 	call.once = true
@@ -193,6 +197,7 @@ func (c *Client) sendShared(
 		err = errNotWeir
 	}
 	if err == nil {
+		release()
 		if answer.remarks != (remarks{}) {
 			c.report(ctx, answer.remarks, namespacesOf(sharers)...)
 		}
@@ -200,8 +205,9 @@ func (c *Client) sendShared(
 	}
 	effect := effectOf(x, err)
 	if effect != refusedForGood && ctx.Err() == nil {
-		c.log.WarnContext(ctx, "weir: node failed", "node", n.url, "error", err)
 		c.leave(n)
+		release()
+		c.log.WarnContext(ctx, "weir: node failed", "node", n.url, "error", err)
 	}
 	if effect != inDoubt {
 		return Produced{}, errGoAlone
