@@ -234,41 +234,50 @@ impl Attempts {
         bearer: Option<Bearer>,
         reads_whole: bool,
     ) -> Result<Answer, Failure> {
-        let (cluster, request, role) = (Arc::clone(&self.cluster), request.clone(), self.role);
-        let (lane, mut limits, is_repeatable) =
-            (self.lane.take(), self.limits(), self.is_repeatable);
-        let (left, wait, began) = (self.left(), self.wait(), Instant::now());
-        let current = cluster.choose();
-        let first = (role == Role::Pooled).then(|| cluster.nodes[current].take_first_place());
-        let needs_task = matches!(first, Some(None));
-        let attempt = async move {
+        let (role, mut limits) = (self.role, self.limits());
+        if !self.is_repeatable {
+            // There is no second attempt to save time for.
+            limits.answer = limits.answer.max(self.left().saturating_add(self.wait()));
+        }
+        self.node = self.cluster.choose();
+        let node = &self.cluster.nodes[self.node];
+        let _place = match role {
+            // The first place cannot block the others, so a lone caller is spared a task.
+            Role::Pooled => match node.take_first_place() {
+                None => return self.attempt_in_task(request, bearer, limits, reads_whole).await,
+                place => place,
+            },
+            Role::Lease | Role::Held(_) => None,
+        };
+        let _lane = self.lane.take();
+        if !matches!(role, Role::Held(_)) {
+            node.expect_answer();
+        }
+        self.cluster.exchange(self.node, request, bearer.as_ref(), limits, reads_whole).await
+    }
+
+    /// In a task, the attempt gives its place back even if the caller stops polling it, as
+    /// `buffered` does while the body of its loop waits for another call.
+    async fn attempt_in_task(
+        &mut self,
+        request: &Request,
+        bearer: Option<Bearer>,
+        mut limits: Limits,
+        reads_whole: bool,
+    ) -> Result<Answer, Failure> {
+        let (cluster, request) = (Arc::clone(&self.cluster), request.clone());
+        let (lane, left, began) = (self.lane.take(), self.left(), Instant::now());
+        let least = self.limits().answer;
+        let mut task = Aborting(tokio::spawn(async move {
             let _lane = lane;
-            let (index, _place) = if needs_task {
-                let (index, place) = timeout(left, cluster.take_place()).await.ok()?;
-                (index, Some(place))
-            } else {
-                (current, first.flatten())
-            };
-            if !is_repeatable {
-                // There is no second attempt to save time for.
-                let rest = left.saturating_sub(began.elapsed());
-                limits.answer = limits.answer.max(rest.saturating_add(wait));
-            }
-            if !matches!(role, Role::Held(_)) {
-                cluster.nodes[index].expect_answer();
-            }
+            let (index, _place) = timeout(left, cluster.take_place()).await.ok()?;
+            limits.answer = least.max(limits.answer.saturating_sub(began.elapsed()));
+            cluster.nodes[index].expect_answer();
             let answer = cluster.exchange(index, &request, bearer.as_ref(), limits, reads_whole);
             Some((index, answer.await))
-        };
-        let outcome = if needs_task {
-            // In a task, the attempt gives its place back even if the caller stops polling it, as
-            // `buffered` does while the body of its loop waits for another call. The first place
-            // cannot block the others, so a lone caller is spared the cost.
-            let mut task = Aborting(tokio::spawn(attempt));
-            (&mut task.0).await.map_err(|_| Failure::Broken("the runtime has ended".into()))?
-        } else {
-            attempt.await
-        };
+        }));
+        let ended = |_| Failure::Broken("the runtime has ended".into());
+        let outcome = (&mut task.0).await.map_err(ended)?;
         let (index, result) = outcome.ok_or_else(|| Failure::Final(no_place()))?;
         self.node = index;
         result

@@ -184,19 +184,14 @@ impl Produce {
         self
     }
 
-    /// Returns the event with its namespace and all attributes, if it may share a request.
-    fn plain_event(&self) -> Option<NewEvent> {
-        let [only] = &*self.events else { return None };
-        let is_plain = self.key.is_none()
+    /// Returns whether the event may share a request.
+    fn is_plain(&self) -> bool {
+        let [only] = &*self.events else { return false };
+        self.key.is_none()
             && !self.request.has_any(&["expect", "parent", "ttl", "delay", "at", "replicas"])
             && (&only.namespace, &only.parent, only.ttl) == (&None, &None, None)
             && only.data.len() <= DATA_BYTES_MAX
-            && self.namespace.starts_with('/');
-        is_plain.then(|| {
-            let mut event = only.clone().namespace(&self.namespace);
-            event.attributes.inherit(&self.attributes);
-            event
-        })
+            && self.namespace.starts_with('/')
     }
 
     fn encode(&mut self) -> Result<()> {
@@ -227,15 +222,17 @@ impl Produce {
         if let Some(mistake) = self.mistake {
             return Err(mistake);
         }
-        let plain = self.plain_event();
+        let is_plain = self.is_plain();
         self.encode()?;
         let mut attempts = Attempts::new(&self.client);
         if self.replicas.is_some() {
             attempts = attempts.waiting(REPLICAS_WAIT);
         }
-        if let Some(event) = plain
-            && let Some(produced) = share(&self.client, &mut attempts, &event).await?
-        {
+        let event = || NewEvent {
+            attributes: self.attributes.clone(),
+            ..NewEvent::new(self.request.body.clone()).namespace(&self.namespace)
+        };
+        if is_plain && let Some(produced) = share(&self.client, &mut attempts, event).await? {
             return Ok(produced);
         }
         // Without a key, a repeat would conflict with its own events, or set a second timer.

@@ -50,22 +50,27 @@ impl Cluster {
 }
 
 /// Stores an event, which has its namespace, with a shared request. Without a result, `attempts`
-/// may have got a lane.
-pub(crate) async fn share(client: &Client, attempts: &mut Attempts, event: &NewEvent) -> Outcome {
+/// may have got a lane. The event is made only if it has to wait.
+pub(crate) async fn share(
+    client: &Client,
+    attempts: &mut Attempts,
+    event: impl FnOnce() -> NewEvent,
+) -> Outcome {
     attempts.token(None).await?; // no lane is held during the token function
     let cluster = &*client.0;
     attempts.lane = Arc::clone(&cluster.nodes[cluster.choose()].lanes).try_acquire_owned().ok();
     if attempts.lane.is_some() {
         return Ok(None);
     }
+    let event = event();
     let mut line = Vec::with_capacity(event.data.len() + 64);
-    serde_json::to_writer(&mut line, event).expect("all keys are strings");
+    serde_json::to_writer(&mut line, &event).expect("all keys are strings");
     line.push(b'\n');
     if line.len() > BODY_BYTES_MAX {
         return Ok(None);
     }
     let (outcome, mut receiver) = oneshot::channel();
-    let namespace = event.namespace.clone().expect("the event has its namespace");
+    let namespace = event.namespace.expect("the event has its namespace");
     let ticket = Ticket::join(client, Sharer { namespace, line, outcome });
     match timeout(attempts.left(), &mut receiver).await {
         Ok(outcome) => outcome.unwrap_or_else(|_| Err(unknown("the runtime has ended"))),
