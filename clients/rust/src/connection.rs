@@ -16,6 +16,7 @@ use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::task::AbortHandle;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use tower_service::Service;
@@ -42,6 +43,7 @@ impl Limits {
 pub(crate) struct Connection {
     pub sender: http1::SendRequest<Full<Bytes>>,
     pub activity: Activity,
+    driver: AbortHandle,
 }
 
 impl Connection {
@@ -71,8 +73,16 @@ impl Connection {
         let handshake =
             http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream));
         let (sender, driver) = handshake.await.map_err(|error| unsent(&error))?;
-        tokio::spawn(driver);
-        Ok(Self { sender, activity })
+        Ok(Self { sender, activity, driver: tokio::spawn(driver).abort_handle() })
+    }
+}
+
+impl Drop for Connection {
+    /// Otherwise the driver would flush an abandoned upload, for as long as the node is frozen.
+    fn drop(&mut self) {
+        if !self.sender.is_ready() {
+            self.driver.abort();
+        }
     }
 }
 

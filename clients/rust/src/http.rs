@@ -270,7 +270,7 @@ impl Node {
         let silence = limits.answer.saturating_add(hidden.min(limits.step / 2));
         let activity = connection.activity.clone();
         let written = activity.written();
-        let sending = connection.sender.send_request(self.bind(request, headers)?);
+        let sending = connection.sender.try_send_request(self.bind(request, headers)?);
         let sent = tokio::select! {
             biased;
             sent = activity.limit(silence, sending) => sent,
@@ -278,10 +278,12 @@ impl Node {
         };
         let (head, body) = match sent {
             Some(Ok(response)) => response.into_parts(),
-            Some(Err(error)) if activity.seal() == written => {
-                return Err(Failure::Refused(describe(&error)));
+            Some(Err(mut error)) => {
+                // If hyper returns the request, any written bytes were a TLS alert.
+                let is_unsent = activity.seal() == written || error.take_message().is_some();
+                let failure = if is_unsent { Failure::Refused } else { Failure::Broken };
+                return Err(failure(describe(&error.into_error())));
             }
-            Some(Err(error)) => return Err(Failure::Broken(describe(&error))),
             None => return Err(Failure::Silent { is_sent: activity.seal() != written }),
         };
         self.clear_silence();

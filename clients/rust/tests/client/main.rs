@@ -4,5 +4,6 @@ mod crowded;
 mod live;
 mod mock;
 mod scripted;
+mod secure;
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
