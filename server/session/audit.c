@@ -110,19 +110,13 @@ void audit_record_configured(struct service *service, const struct request *requ
     write_line(service, &CONFIGURATION, &line, AUDIT_DONE, (struct bytes){0});
 }
 
-static void record_request(const struct session *session, const struct request *request,
-                           enum audit_outcome outcome, const char *reason)
-{
-    struct audit_line line;
-    audit_act_describe(request, &line);
-    audit_record(session, &line, outcome, bytes_of_text(reason));
-}
-
 void audit_request(const struct session *session, const struct request *request,
                    enum wire_error error, const char *reason)
 {
     if (audit_act_of(request)) {
-        record_request(session, request, audit_outcome_of(error), reason);
+        struct audit_line line;
+        audit_act_describe(request, &line);
+        audit_record(session, &line, audit_outcome_of(error), bytes_of_text(reason));
     }
 }
 
@@ -140,6 +134,11 @@ void audit_call(const struct session *session, const struct call *call)
     // A node that stops also ends the acts that it has stored, but not yet answered.
     enum audit_outcome outcome =
         error == WIRE_SHUTTING_DOWN ? AUDIT_UNKNOWN : audit_outcome_of(error);
-    record_request(session, &call->request, outcome,
-                   error || is_of_subscription ? call->letter.reason.text : "");
+    struct audit_line line;
+    audit_act_describe(&call->request, &line);
+    if (call->request.kind == REQUEST_REMOVE && error == 0) {
+        audit_act_add_removed(&call->reply.removed, &line);
+    }
+    audit_record(session, &line, outcome,
+                 bytes_of_text(error || is_of_subscription ? call->letter.reason.text : ""));
 }

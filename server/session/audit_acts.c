@@ -334,6 +334,13 @@ static void describe_removal(const struct request_remove *remove, struct audit_l
     add_time(line, "before", remove->before_time_ms);
 }
 
+void audit_act_add_removed(const struct reply_removed *removed, struct audit_line *line)
+{
+    audit_line_add_number(line, removed->count.is_at_least ? "events_at_least" : "events",
+                          removed->count.events);
+    add_id(line, "removal", removed->id);
+}
+
 void audit_act_describe(const struct request *request, struct audit_line *line_out)
 {
     const char *act = audit_act_of(request);

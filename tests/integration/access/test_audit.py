@@ -122,6 +122,16 @@ def commands_are_logged_but_lists_and_dry_runs_are_not(folder: str) -> None:
 
 
 @test
+def a_removal_has_its_count_and_its_id(folder: str) -> None:
+    server, audit, ops, _ = start(folder)
+    for _ in range(3):
+        ask(server, "POST", "/events/gone", b"x", bearer(ops), 201)
+    result = server.weir("rm", "-n", "/gone", "--yes", "--output", "json")
+    [line] = audit.expect('remove namespace="/gone" events="3" outcome=done')
+    expect(line["removal"] in result.stdout, f"another id than {line['removal']}", result)
+
+
+@test
 def http_names_the_token_of_each_request(folder: str) -> None:
     server, audit, ops, shop = start(folder)
     connection = HTTPConnection("127.0.0.1", server.port, timeout=60)
