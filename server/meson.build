@@ -304,6 +304,7 @@ node_sources = files(
   'session/timer.c',
   'session/timers_read.c',
   'session/token_expiry.c',
+  'session/token_limit.c',
   'session/token_log.c',
   'session/token_place.c',
   'session/token_table.c',

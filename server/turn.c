@@ -34,6 +34,7 @@
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"
+#include "server/session/token_limit.h"
 #include "server/session/waiter.h"
 
 static void advance_all_subscriptions(struct service *service)
@@ -91,9 +92,22 @@ void service_adopt_access(struct service *service)
     struct access *before = service_take_access(service); // still has what sessions point to
     LIST_FOR_EACH(&service->sessions, link)
     {
-        apply_access(container_of(link, struct session, link));
+        struct session *session = container_of(link, struct session, link);
+        apply_access(session);
+        if (token_limit_wants_place(session)) {
+            session_mark_ready(session);
+        }
     }
     access_unref(before);
+}
+
+bool session_yield_place(struct session *session)
+{
+    if (!token_limit_take_place(session)) {
+        return false;
+    }
+    apply_access(session);
+    return true;
 }
 
 static void expiry_due(struct timer *timer)

@@ -57,3 +57,7 @@ void *service_take_ready(struct service *service, bool is_idle);
 void service_shut_down(struct service *service);
 
 void service_free(struct service *service); // after its sessions, with nothing in flight
+
+// If token_limit_wants_place, denies the session for good, ends its tails as if its token was
+// removed, and returns true. The front end then ends the connection.
+bool session_yield_place(struct session *session);

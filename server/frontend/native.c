@@ -20,6 +20,8 @@
 #include "server/session/access.h"
 #include "server/session/refusals.h"
 #include "server/session/service.h"
+#include "server/session/token_limit.h"
+#include "server/turn.h"
 
 enum {
     TLS_FIRST_BYTE = 0x16,
@@ -568,7 +570,12 @@ static struct instant reserved_deadline(const struct native *native)
 static bool has_just_lost_access(const struct native *native)
 {
     const struct denial *denial = native->had_access ? session_denial(native->session) : NULL;
-    return denial && denial->code == WIRE_DENIED;
+    return denial && (denial->code == WIRE_DENIED || denial == &TOKEN_LIMIT_EXCEEDED);
+}
+
+static bool must_yield_place(const struct native *native)
+{
+    return !native->is_half && !native->is_ending && token_limit_wants_place(native->session);
 }
 
 // A node that stops accepting all tokens still answers the open requests, such as `cluster leave`.
@@ -581,7 +588,8 @@ static struct instant native_deadline(const struct frontend *frontend)
 {
     const struct native *native = native_of_const(frontend);
     struct instant deadline = INSTANT_NEVER;
-    if (!native->has_clock || native->failure != 0 || has_just_lost_access(native)) {
+    if (!native->has_clock || native->failure != 0 || has_just_lost_access(native) ||
+        must_yield_place(native)) {
         return (struct instant){.ns = INT64_MIN}; // a tick at once
     }
     if (native->is_ending) {
@@ -612,6 +620,9 @@ static int native_tick(struct frontend *frontend, struct instant now)
     if (!native->has_hello &&
         instant_reached(instant_add(native->opened, duration_ms(HELLO_DEADLINE_MS)), now)) {
         return end_with(native, 0, WIRE_NO_HELLO, ERR_TIMEOUT, "no hello within 10 seconds");
+    }
+    if (must_yield_place(native) && session_yield_place(native->session)) {
+        native->had_access = true;
     }
     const struct denial *denial = session_denial(native->session);
     if (has_just_lost_access(native)) {

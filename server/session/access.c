@@ -18,6 +18,7 @@
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "server/session/token_limit.h"
 #include "server/session/token_log.h"
 #include "server/session/token_place.h"
 #include "server/session/token_table.h"
@@ -152,6 +153,10 @@ static const struct denial *check_derived(const struct access *access, struct se
 
 static void judge(struct session *session)
 {
+    if (session->denied == &TOKEN_LIMIT_EXCEEDED) {
+        session->rights = &NO_RIGHTS;
+        return;
+    }
     const struct access *access = session->service->access;
     const struct access_token *token =
         session->has_token ? find_token(access, session->token_hash) : NULL;
@@ -241,7 +246,7 @@ bool session_look_up(struct session *session)
     const struct rights *before = session->rights;
     const struct denial *denied_before = session->denied;
     judge(session);
-    if (session->place) { // a limit applies only to new connections
+    if (session->place) { // token_limit.h ends the connections beyond a limit
         (void)token_place_move(session->place, session->service, session_valid_token(session), 0);
     }
     if (session->denied == &UNKNOWN_TOKEN && denied_before != &UNKNOWN_TOKEN) {

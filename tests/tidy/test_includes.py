@@ -117,6 +117,7 @@ TABLE = {
         "server/session/service.h",
         "server/session/subscription/kept.h",
         "server/session/token_expiry.h",
+        "server/session/token_limit.h",
         "server/session/token_log.h",
         "server/session/token_place.h",
         "server/turn.h",

@@ -83,6 +83,24 @@ unsigned http_retry_ms(const struct http *http)
     return RETRY_MS_MIN + (unsigned)(hash64_keyed(bytes_of_text(name), seed) % RETRY_MS_MORE);
 }
 
+// Replaces the session by a new one with the same token, so that changes of that token still reach
+// the idle connection. Returns false if that has failed.
+static bool renew_session(struct http *http)
+{
+    struct bytes derived = session_derived_token(http->session);
+    bool is_derived = derived.length > 0;
+    struct buffer token = {0};
+    struct reason why;
+    int err = buffer_append(&token, is_derived ? derived : bytes_of(http->token, TOKEN_LENGTH));
+    http_close_session(http);
+    if (err == 0) {
+        err = is_derived ? http_use_derived_token(http, buffer_bytes(&token))
+                         : http_use_token(http, buffer_bytes(&token));
+    }
+    buffer_deinit(&token);
+    return err == 0 && session_take_place(http->session, &http->frontend.place, &why);
+}
+
 void http_finish(struct http *http)
 {
     http->since = service_now(http->config.service);
@@ -91,7 +109,12 @@ void http_finish(struct http *http)
     http->waiting_events_length = 0;
     http_end_route(http);
     if (http->session != NULL && !session_is_idle(http->session)) {
-        http_close_session(http); // its remaining replies have no receiver
+        // Its remaining replies have no receiver.
+        if (http->has_token && http->keeps_alive) {
+            http->keeps_alive = renew_session(http);
+        } else {
+            http_close_session(http);
+        }
     }
     http->is_over = !http->keeps_alive || http->failure != 0;
 }

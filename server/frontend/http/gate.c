@@ -373,6 +373,7 @@ static int judge_given_token(struct http *http, struct http_request *request,
         struct http_problem problem = HTTP_NO_TOKEN;
         problem.detail = denial->detail;
         if (http->has_token) {
+            http->keeps_alive = false; // a removed token keeps no place
             return http_answer_problem(http, &problem, "%s", denial->text);
         }
         return http_answer_problem(http, &problem,

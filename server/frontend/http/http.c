@@ -14,6 +14,7 @@
 #include "server/frontend/http/sender_check.h"
 #include "server/frontend/http/settings.h"
 #include "server/session/readiness.h"
+#include "server/session/token_limit.h"
 #include "server/turn.h"
 
 enum {
@@ -480,6 +481,15 @@ static bool http_waits_for_cluster(const struct frontend *frontend)
     return http->session != NULL && session_waits_for_cluster(http->session);
 }
 
+// Ends an idle connection. A request that is on its way reads this as its answer.
+static void refuse_unasked(struct http *http, enum wire_error code, const char *why,
+                           struct instant now)
+{
+    begin_request(http, now);
+    http->is_event_source = false;
+    http_answer_error(http, code, bytes_of_text(why));
+}
+
 // The rest of the body is read and dropped, as after any other early answer. A node that shuts down
 // also refuses a request of which nothing has arrived yet.
 static int http_refuse(struct frontend *frontend, struct bytes begun, const char *why,
@@ -488,9 +498,7 @@ static int http_refuse(struct frontend *frontend, struct bytes begun, const char
     struct http *http = http_of(frontend);
     if (readiness_is_shutting_down(http->config.service) && http_is_idle(frontend)) {
         if (!http->is_over) {
-            begin_request(http, now);
-            http->is_event_source = false;
-            http_answer_error(http, WIRE_SHUTTING_DOWN, bytes_of_text(why));
+            refuse_unasked(http, WIRE_SHUTTING_DOWN, why, now);
         }
         return 0;
     }
@@ -505,9 +513,36 @@ static int http_refuse(struct frontend *frontend, struct bytes begun, const char
 
 // --- Time --------------------------------------------------------------------------------------
 
-static struct instant http_deadline(const struct frontend *frontend)
+static bool is_between_requests(const struct http *http)
 {
-    const struct http *http = http_of(frontend);
+    return !http->is_over && !http->is_receiving && http_is_idle(&http->frontend);
+}
+
+static bool is_beyond_token_limit(const struct http *http)
+{
+    bool is_tail = http->is_endless && http->route != NULL;
+    return http->session != NULL && (is_tail || is_between_requests(http)) &&
+           token_limit_wants_place(http->session);
+}
+
+// Returns why an idle connection may not stay with the token of its last request, or NULL.
+static const char *idle_refusal(const struct http *http)
+{
+    const struct denial *denial = http->session != NULL ? session_denial(http->session) : NULL;
+    if (denial == NULL || !http->has_token || !is_between_requests(http)) {
+        return NULL;
+    }
+    if (denial == &TOKEN_LIMIT_EXCEEDED) {
+        return denial->text;
+    }
+    // This is not a 401, because the next request may have another token.
+    return denial->code == WIRE_DENIED ? "this connection ends, because the token of its last "
+                                         "request is no longer valid: use a new connection"
+                                       : NULL;
+}
+
+static struct instant usual_deadline(const struct http *http)
+{
     if (http->is_over && is_all_sent(http)) {
         // A client that still sends its body may read the answer only behind it, and a reset would
         // take that away.
@@ -520,14 +555,30 @@ static struct instant http_deadline(const struct frontend *frontend)
     if (http->route != NULL && http->route->expire != NULL) {
         return http->route_deadline;
     }
-    return http_is_idle(frontend) ? instant_add(http->since, duration_ms(IDLE_DEADLINE_MS))
-                                  : INSTANT_NEVER;
+    return http_is_idle(&http->frontend) ? instant_add(http->since, duration_ms(IDLE_DEADLINE_MS))
+                                         : INSTANT_NEVER;
+}
+
+static struct instant http_deadline(const struct frontend *frontend)
+{
+    const struct http *http = http_of(frontend);
+    bool must_end = is_beyond_token_limit(http) || idle_refusal(http) != NULL;
+    return must_end ? (struct instant){0} : usual_deadline(http);
 }
 
 static int http_tick(struct frontend *frontend, struct instant now)
 {
     struct http *http = http_of(frontend);
-    if (!instant_reached(http_deadline(frontend), now)) {
+    if (is_beyond_token_limit(http)) {
+        (void)session_yield_place(http->session);
+        return 0; // the deadline says what follows
+    }
+    const char *refusal = idle_refusal(http);
+    if (refusal != NULL) {
+        refuse_unasked(http, WIRE_BUSY, refusal, now);
+        return 0;
+    }
+    if (!instant_reached(usual_deadline(http), now)) {
         return 0;
     }
     if (http->is_receiving) {

@@ -11,6 +11,8 @@
 #include "server/frontend/resp/parser.h"
 #include "server/session/readiness.h"
 #include "server/session/refusals.h"
+#include "server/session/token_limit.h"
+#include "server/turn.h"
 
 enum {
     COMMAND_BYTES_MAX_BEFORE_AUTH = 16 * 1024,
@@ -306,10 +308,17 @@ static struct instant stall_deadline(const struct resp_connection *connection)
     return instant_add(connection->read_at, duration_ms(STALL_DEADLINE_MS));
 }
 
+static bool must_leave_token(const struct resp_connection *connection)
+{
+    const struct resp *resp = &connection->resp;
+    return connection->half_length == 0 && !resp->is_in_multi && has_only_blocked_calls(resp) &&
+           token_limit_wants_place(resp->session);
+}
+
 static struct instant resp_deadline(const struct frontend *frontend)
 {
     const struct resp_connection *connection = connection_of(frontend);
-    if (connection->resp.is_over) {
+    if (connection->resp.is_over || must_leave_token(connection)) {
         return AT_ONCE;
     }
     const struct resp_call *first = calls_running_first(&connection->resp);
@@ -338,6 +347,9 @@ static int resp_tick(struct frontend *frontend, struct instant now)
     }
     if (instant_reached(half_deadline(connection), now)) {
         end_with(connection, "ERR Protocol error: ", "the rest of a command did not come in time");
+    }
+    if (must_leave_token(connection) && session_yield_place(resp->session)) {
+        end_with(connection, "ERR max number of clients reached: ", TOKEN_LIMIT_EXCEEDED.text);
     }
     const struct denial *denial = session_denial(resp->session);
     bool is_late = denial != NULL && instant_reached(auth_deadline(connection), now);

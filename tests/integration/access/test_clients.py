@@ -3,6 +3,7 @@
 
 import base64
 import json
+import select
 import socket
 import ssl
 from typing import Any
@@ -28,6 +29,7 @@ from harness.weir_test import (
 
 ALL = ("--produce", "**", "--consume", "**")
 NONE = "(none)"
+EXCESS = b"more than its maximum of connections"
 ACCESS_CLIENTS = 7
 FEATURE_ADMINISTERS = 2048
 
@@ -151,12 +153,28 @@ def a_connection_counts_for_its_current_token(folder: str) -> None:
     expect_equal((resp.call("AUTH", mail), ask_kept(kept, mail)), ("OK", 201))
     wait_connections(server, {"shop": 0, "mail": 2, NONE: 1})
     resp.close()
-    server.weir("access", "remove", "mail")
-    wait_connections(server, {"shop": 0, NONE: 2})
     expect_equal(ask_kept(kept, shop), 201)
+    server.weir("access", "remove", "mail")
     wait_connections(server, {"shop": 1, NONE: 1})
     expect_equal(ask_kept(kept, mail), 401)
-    wait_connections(server, {"shop": 0, NONE: 2})
+    expect_equal(read_to_end(kept), b"")
+    wait_connections(server, {"shop": 0, NONE: 1})
+
+
+@test
+def idle_http_connections_end_with_their_token(folder: str) -> None:
+    server = Server(folder, "--io-threads", "3")
+    tokens = {name: add_token(server, name, *ALL) for name in ("shop", "mail", "stays")}
+    kept = {name: server.connect() for name in tokens}
+    for name, connection in kept.items():
+        expect_equal(ask_kept(connection, tokens[name]), 201)
+    server.weir("access", "remove", "shop")
+    server.weir("access", "change", "mail", "--expires", "2s")
+    for name in "shop", "mail":
+        [(status, body)] = answers_in(read_to_end(kept[name]))
+        expect(status == 503 and b"no longer valid" in body, f"the end of {name}", body)
+    wait_connections(server, {"stays": 1, NONE: 1})
+    expect_equal(ask_kept(kept["stays"], tokens["stays"]), 201)
 
 
 @test
@@ -211,11 +229,65 @@ def a_limit_refuses_further_connections_of_its_token_only(folder: str) -> None:
     tail.close()
     wait_connections(server, {"shop": 2, "mail": 0, NONE: 1})
     again = native(server, shop)
-    server.weir("access", "change", "shop", "--connections", "1")
-    for connection in own, again:
-        connection.expect_alive()
     server.weir("access", "change", "shop", "--connections", "unlimited")
     ask(server, "GET", "/status", None, bearer(visitor))
+    for connection in own, again:
+        connection.expect_alive()
+
+
+@test
+def a_lowered_limit_ends_only_the_excess(folder: str) -> None:
+    server = Server(folder, "--io-threads", "3")
+    shop = add_token(server, "shop", *ALL)
+    kept = [server.connect() for _ in range(30)]
+    for connection in kept:
+        expect_equal(ask_kept(connection, shop), 201)
+    server.weir("access", "change", "shop", "--connections", "10")
+    wait_connections(server, {"shop": 10, NONE: 1})
+    ended = select.select(kept, [], [], 0)[0]
+    expect_equal(len(ended), 20, "ended connections")
+    for connection in kept:
+        if connection in ended:
+            [(status, body)] = answers_in(read_to_end(connection))
+            expect(status == 503 and EXCESS in body, "the last answer", body)
+        else:
+            expect_equal(ask_kept(connection, shop), 201)
+
+
+@test
+def a_lowered_limit_ends_tails_of_all_protocols_but_no_request(folder: str) -> None:
+    server = Server(folder, "--io-threads", "3")
+    shop = add_token(server, "shop", *ALL)
+    uploads = [server.connect() for _ in range(2)]
+    for upload in uploads:
+        upload.sendall(request("POST /events/a", header(shop), body=b"xy")[:-1])
+    [tail] = open_tails(server, 1, header(shop))
+    headed = server.connect()  # its answer ends before its subscription does
+    headed.sendall(request("HEAD /events?follow&limit=1", header(shop)))
+    expect_equal(headed.recv(1 << 16).split()[1], b"200")
+    idle, follower = native(server, shop), native(server, shop)
+    follower.send(wire.SUBSCRIBE, None, {wire.CREDIT_BYTES: 1 << 20})
+    follower.receive()
+    idle_redis, blocked = server.connect(), server.connect()
+    idle_redis.sendall(encode("AUTH", shop))
+    blocked.sendall(encode("AUTH", shop) + encode("XREAD", "BLOCK", "0", "STREAMS", "k", "$"))
+    wait_connections(server, {"shop": 8, NONE: 1})
+
+    server.weir("access", "change", "shop", "--connections", "1")
+    for connection in tail, headed, idle_redis, blocked:
+        last = read_to_end(connection)
+        expect(EXCESS in last, "no cause", last)
+    idle.expect_error(idle.produce(wire.event("/a", b"late")), wire.BUSY)
+    for client in idle, follower:
+        error = client.expect_error(client.expect_closed(30)[-1], wire.BUSY)
+        expect(EXCESS.decode() in str(error[4]), "no cause", error)
+    wait_connections(server, {"shop": 2, NONE: 1})
+    uploads[0].sendall(b"y")
+    expect_equal([status for status, _ in answers_in(read_to_end(uploads[0]))], [201, 503])
+    uploads[1].sendall(b"z")
+    expect_equal(uploads[1].recv(1 << 16).split()[1], b"201")
+    wait_connections(server, {"shop": 1, NONE: 1})
+    expect_equal(server.weir("consume", "--output", "raw").lines, ["xy", "xz"])
 
 
 def limits(node: Server) -> dict[str, int | None]:
