@@ -34,7 +34,7 @@ struct connection_news {
     struct reason reason;
 };
 
-// What the connected node's answers to produces have shown.
+// The readiness of the connected node, judged by its answers to produces.
 enum node_readiness {
     READINESS_UNKNOWN,
     READINESS_AWAITED, // it accepts no events yet, and the client leaves it to send them again

@@ -33,7 +33,7 @@ function dataMember(data) {
     return `"data":${JSON.stringify(data ?? "")}`;
   }
   if (data instanceof BasePart) {
-    throw new TypeError("an Append, Check, Trim or Cancel is no event; pass data or a NewEvent");
+    throw new TypeError("an Append, Check, Trim or Cancel is not an event; pass data instead");
   }
   if (data instanceof ArrayBuffer) {
     return `"data_base64":"${base64OfBytes(new Uint8Array(data))}"`;

@@ -67,7 +67,7 @@ struct http_route {
     bool is_act; // the audit log shows it, also if the gate refuses it
 };
 
-// What the gate has found out about a request, for the audit log.
+// The gate's findings about a request, for the audit log.
 struct http_verdict {
     bool has_session; // http->session belongs to this request, and not to an earlier one
     unsigned status;  // of the problem that it was answered with; 0: none
