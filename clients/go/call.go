@@ -55,6 +55,7 @@ type call struct {
 	failures map[*node]error
 	inDoubt  bool          // a failed attempt may have had its effect
 	raised   time.Duration // replaces silence after a round with timeouts
+	signs    uint64        // of the node, when the last attempt began
 }
 
 func (c *Client) newCall(timeout time.Duration) *call {
@@ -233,6 +234,7 @@ func (c *call) attempt(
 
 // attemptAt sends the request to one node. After an error, the exchange is closed.
 func (c *call) attemptAt(ctx context.Context, n *node, r request, token string) (*exchange, error) {
+	c.signs = n.signs.Load()
 	if c.role != held {
 		n.expectAnswer()
 	}
@@ -256,8 +258,10 @@ func (c *call) attemptAt(ctx context.Context, n *node, r request, token string) 
 
 // failed moves on to the next node, after a pause if all have failed. An error ends the call.
 func (c *call) failed(ctx context.Context, n *node, cause error) error {
-	// A deadline counts against the node, so callers with short deadlines leave a silent one soon.
-	if !errors.Is(ctx.Err(), context.Canceled) {
+	// A deadline counts against a node that has sent nothing meanwhile, to any call. So callers with
+	// short deadlines leave a silent node soon, but not a node that only holds their own answers.
+	isSilent := n.signs.Load() == c.signs
+	if ctx.Err() == nil || (isSilent && !errors.Is(ctx.Err(), context.Canceled)) {
 		c.client.leave(n)
 	}
 	if err := ctx.Err(); err != nil {

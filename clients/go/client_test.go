@@ -136,6 +136,38 @@ func TestShortDeadlinesLeaveASilentNode(t *testing.T) {
 	is(t, err, nil)
 }
 
+func TestDeadlineDoesNotLeaveANodeThatAnswersOtherCalls(t *testing.T) {
+	arrived := make(chan struct{})
+	hold := func(w http.ResponseWriter, r *http.Request) {
+		close(arrived)
+		stall(w, r)
+	}
+	client := connect(t, weir.Config{}, inTurn(hold, stored, stored), hangUp)
+	ctx, expire := context.WithCancel(context.Background())
+	ended := make(chan error)
+	go func() {
+		_, err := client.Produce(expiring{ctx}, "/held", nil)
+		ended <- err
+	}()
+	<-arrived
+	_, err := client.Produce(context.Background(), "/a", nil)
+	is(t, err, nil)
+	expire()
+	is(t, <-ended, weir.ErrUnknownOutcome)
+	_, err = client.Produce(context.Background(), "/a", nil)
+	is(t, err, nil)
+}
+
+// An expiring context reports its cancellation as a deadline.
+type expiring struct{ context.Context }
+
+func (e expiring) Err() error {
+	if e.Context.Err() != nil {
+		return context.DeadlineExceeded
+	}
+	return nil
+}
+
 func TestConcurrentCallsRenewTheTokenOnce(t *testing.T) {
 	const callers = 8
 	var arrived, finished sync.WaitGroup

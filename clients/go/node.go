@@ -38,6 +38,7 @@ type node struct {
 	places      pool                      // for Config.MaxConnections
 	lanes       pool                      // see share.go
 	silentSince atomic.Pointer[time.Time] // the start of the oldest attempt since its last bytes
+	signs       atomic.Uint64             // counts the ends of its silence
 
 	// The transports are used without an http.Client, which would follow redirects.
 	transport *http.Transport
@@ -97,6 +98,7 @@ func (n *node) expectAnswer() {
 
 func (n *node) clearSilence() {
 	n.silentSince.Store(nil)
+	n.signs.Add(1)
 }
 
 func (n *node) silentFor() time.Duration {
