@@ -3,6 +3,7 @@ import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.Semaphore;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Supplier;
 
@@ -29,6 +30,10 @@ final class TokenFile implements Supplier<String> {
       if (text.equals("hang")) {
         System.err.println("token function hangs");
         new CountDownLatch(1).await();
+      }
+      if (text.equals("stick")) {
+        running.set(false); // no interrupt ends this call, so the next call may overlap
+        new Semaphore(0).acquireUninterruptibly();
       }
       return text;
     } catch (IOException e) {

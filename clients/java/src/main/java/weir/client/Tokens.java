@@ -7,7 +7,10 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 
-/** Keeps the token of a supplier until a node refuses it. Calls of the supplier never overlap. */
+/**
+ * Keeps the token of a supplier until a node refuses it. The supplier runs in a helper thread. Its
+ * calls overlap only if a call is abandoned, because it has ignored its interrupt for a timeout.
+ */
 final class Tokens {
   private static final int FAILURES_PER_WARNING = 10;
   private static final int TIMEOUTS_MAX = 16;
@@ -24,7 +27,8 @@ final class Tokens {
   /** A call of the supplier. */
   private static final class Run {
     final CompletableFuture<Void> ended = new CompletableFuture<>();
-    Thread helper; // null if it runs in a caller's thread, which must not be interrupted
+    Thread helper;
+    volatile Throwable failure;
     long overdueAtMillis;
     boolean overdue;
   }
@@ -35,6 +39,7 @@ final class Tokens {
   private final AtomicReference<Token> current = new AtomicReference<>();
   private Run running;
   private long limitMillis;
+  private int abandoned; // runs since the last that has ended
 
   Tokens(Supplier<String> supplier, boolean isConstant, long timeoutMillis) {
     this.supplier = supplier;
@@ -48,25 +53,29 @@ final class Tokens {
     return current.get() == null && isConstant ? renew() : current.get();
   }
 
-  /** Asks the supplier in this thread if necessary, and throws its exception. */
+  /** Asks the supplier if necessary, and throws its exception. Waits for the timeout at most. */
   Token get(Cancellation cancellation) {
-    long began = Cluster.nowMillis();
+    long deadline = Cluster.nowMillis() + timeoutMillis;
     Token token;
     while ((token = peek()) == null) {
       var own = new Run();
-      Run run = begin(own);
-      if (run == own) {
-        return perform(own);
-      }
-      long deadline = began + (run.helper == null ? Attempts.FOREVER : timeoutMillis);
-      if (!await(run, deadline, cancellation)) {
+      if (!await(begin(own), deadline, cancellation)) {
         throw new UnavailableException("the token function has timed out", null);
+      }
+      if (own.failure != null) {
+        Tokens.<RuntimeException>rethrow(own.failure);
       }
     }
     return token;
   }
 
-  /** Asks the supplier in a helper thread, until it succeeds or the deadline has passed. */
+  /** A supplier in another language of the JVM may throw checked exceptions. */
+  @SuppressWarnings("unchecked")
+  private static <T extends Throwable> void rethrow(Throwable failure) throws T {
+    throw (T) failure;
+  }
+
+  /** Asks the supplier until it succeeds or the deadline has passed. */
   Token insist(long deadline, Cancellation cancellation) {
     Token token = peek();
     for (long failures = 0; token == null; failures++) {
@@ -74,9 +83,7 @@ final class Tokens {
         cancellation.sleep(
             Math.min(Attempts.pauseMillis(failures), deadline - Cluster.nowMillis()));
       }
-      var own = new Run();
-      own.helper = Threads.daemon("weir-token", () -> performQuietly(own));
-      await(begin(own), deadline, cancellation);
+      await(begin(new Run()), deadline, cancellation);
       token = peek();
       if (token == null && Cluster.nowMillis() >= deadline) {
         throw new UnavailableException("the token function has failed or timed out", null);
@@ -94,7 +101,7 @@ final class Tokens {
   }
 
   synchronized void close() {
-    if (running != null && running.helper != null) {
+    if (running != null) {
       running.helper.interrupt();
     }
   }
@@ -103,30 +110,30 @@ final class Tokens {
   private synchronized Run begin(Run run) {
     if (running == null) {
       run.overdueAtMillis = Cluster.nowMillis() + limitMillis;
-      if (run.helper != null) {
-        run.helper.start();
-      }
+      run.helper = Threads.daemon("weir-token", () -> perform(run));
+      run.helper.start();
       running = run;
     }
     return running;
   }
 
-  private Token perform(Run run) {
+  private void perform(Run run) {
     try {
-      return Objects.requireNonNullElseGet(current.get(), this::renew);
+      if (current.get() == null) {
+        renew();
+      }
+    } catch (Throwable failure) { // it is never logged, because it may contain a secret
+      synchronized (this) {
+        run.failure = run.overdue ? null : failure;
+      }
     } finally {
       synchronized (this) {
-        running = null;
+        if (running == run) {
+          running = null;
+          abandoned = 0;
+        }
       }
       run.ended.complete(null);
-    }
-  }
-
-  private void performQuietly(Run run) {
-    try {
-      perform(run);
-    } catch (Exception ignored) {
-      // The waiters log the failure, without its message, which may contain a secret.
     }
   }
 
@@ -147,12 +154,17 @@ final class Tokens {
   private synchronized long interruptIfOverdue(Run run) {
     if (run == running && Cluster.nowMillis() >= run.overdueAtMillis) {
       Cluster.LOG.log(WARNING, "the token function has not returned in time");
-      if (run.helper != null && !run.overdue) { // it may just be slow, so the next run gets longer
+      if (run.overdue) {
+        abandoned++;
+        running = null;
+        run.ended.complete(null);
+      } else { // it may just be slow, so the next run gets longer
         limitMillis = limitMillis / TIMEOUTS_MAX < timeoutMillis ? 2 * limitMillis : limitMillis;
+        run.overdue = true;
         run.helper.interrupt();
+        // The doubling keeps the number of stuck threads small.
+        run.overdueAtMillis = Cluster.nowMillis() + (timeoutMillis << abandoned);
       }
-      run.overdue = true;
-      run.overdueAtMillis = Cluster.nowMillis() + timeoutMillis;
     }
     return run.overdueAtMillis;
   }
@@ -163,7 +175,7 @@ final class Tokens {
       throw new IllegalArgumentException("a token must be printable ASCII");
     }
     var token = new Token(secret.isEmpty() ? null : secret);
-    current.set(token);
-    return token;
+    // The late token of an abandoned run must not replace a newer token.
+    return Objects.requireNonNullElse(current.compareAndExchange(null, token), token);
   }
 }

@@ -45,9 +45,9 @@ public final class WeirClientBuilder {
 
   /**
    * Gets the token from the supplier at first use, and again when a node refuses it. An exception
-   * of the supplier ends the call that needed the token. Tails and workers instead ask again, in a
-   * thread of their own, which they interrupt after the timeout. Calls of the supplier never
-   * overlap.
+   * of the supplier ends the call that needed the token. Tails and workers instead ask again. The
+   * supplier runs in a thread of its own, which is interrupted after the timeout. Its calls overlap
+   * only if a call ignores that interrupt for a further timeout.
    */
   public WeirClientBuilder token(Supplier<String> supplier) {
     token = requireNonNull(supplier);
