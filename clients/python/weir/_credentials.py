@@ -3,6 +3,7 @@
 import asyncio
 import functools
 import inspect
+import math
 import re
 import time
 from collections.abc import Awaitable, Callable
@@ -38,9 +39,13 @@ class Credentials:
         self.serial = 0  # counts the function's results
         self._refused_serial = 0
         self._turns = Pool(runtime, 1)  # unlike a lock, it outlasts a fork and a closed event loop
+        self._running: tuple[Ticket, float] | None = None  # a thread's turn, and when it is over
+        self._abandoned = 0  # threads since the last token
 
     async def prepare(self) -> None:
-        """Renews `header` if necessary, in the caller's thread or task. Raises WeirError."""
+        """Renews `header` if necessary, in the caller's task or in a thread. Raises WeirError."""
+        if self._is_stale() and isinstance(self._runtime, BlockingRuntime):
+            return await self.prepare_in_background(math.inf)
         deadline = time.monotonic() + self.timeout
         while self._is_stale():
             if turn := self._take_turn():
@@ -53,7 +58,7 @@ class Credentials:
     async def prepare_in_background(self, deadline: float) -> None:
         """Like `prepare`, but a function that hangs cannot hold the caller.
 
-        The function is not called again before it has ended, and a late token is used.
+        A late token is used. A thread cannot be cancelled, so it loses its turn instead.
         """
         deadline = min(deadline, time.monotonic() + self.timeout)
         outcomes: list[WeirError | None] = []
@@ -69,12 +74,19 @@ class Credentials:
         while self._is_stale() and not outcomes:
             if not has_started and (turn := self._take_turn()):
                 has_started = True
+                if isinstance(self._runtime, BlockingRuntime):
+                    # The doubling keeps the number of stuck threads small.
+                    seconds = self.timeout * 2 ** (self._abandoned + 1)
+                    self._running = turn, time.monotonic() + seconds
                 self._runtime.spawn(renew, functools.partial(self._turns.leave, turn))
             await self._pause(deadline)
         if outcomes and outcomes[0]:
             raise outcomes[0]
 
     def _take_turn(self) -> Ticket | None:
+        if (running := self._running) and time.monotonic() >= running[1]:
+            self._abandoned += self._turns.has_place(running[0])
+            self._turns.leave(running[0])
         turn = self._turns.enter()
         if self._turns.has_place(turn):
             return turn
@@ -91,10 +103,13 @@ class Credentials:
 
     async def _renew(self, seconds: float) -> None:
         assert self._function
-        if self._is_stale():
-            self.header = await self._fetch_header(self._function, seconds)
+        if not self._is_stale():
+            return
+        header = await self._fetch_header(self._function, seconds)
+        if self._is_stale():  # otherwise this call was abandoned, and a later call was faster
+            self.header = header
             self.serial += 1
-            self._patience = self.timeout
+            self._patience, self._abandoned = self.timeout, 0
 
     def discard(self, serial: int) -> None:
         """Notes that a node has refused this token."""

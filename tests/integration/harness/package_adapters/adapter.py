@@ -13,7 +13,6 @@ import json
 import math
 import os
 import pathlib
-import select
 import signal
 import ssl
 import sys
@@ -383,10 +382,11 @@ class TokenFile:
         return text
 
     def blocking(self) -> str:
-        with self.invocation():
-            while (text := self.read()) == "hang":
-                select.select([], [], [], 0.02)
-            return text
+        with self.invocation() as hangs:
+            if not hangs:
+                return self.read()
+        threading.Event().wait()  # nothing can cancel a thread, so the next call may overlap
+        raise AssertionError
 
     async def suspending(self) -> str:
         with self.invocation() as hangs:
