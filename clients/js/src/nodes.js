@@ -38,6 +38,7 @@ const REFUSALS =
  * @property {boolean} [isUnpooled] It is a tail, or a request of a worker about its jobs.
  * @property {boolean} [isPatient] It outlasts a token function that fails, as endless calls do.
  * @property {() => boolean} [outwaitsToken] While it holds, the wait for a token has no deadline.
+ * @property {() => boolean} [outwaits429] While it holds, each 429 begins the timeout again.
  * @property {() => void} [onFailure] Called after each failed attempt.
  * @property {string} [key]
  * @property {number} [deadline] Ends the attempts, if a part of the timeout has already passed.
@@ -387,6 +388,10 @@ export class Nodes {
           }
           if (Object(error).type === TOKEN_FAILURE && call.outwaitsToken?.()) {
             retries.deadline = performance.now() + timeout;
+          }
+          if (Object(error).status === 429 && call.outwaits429?.()) {
+            const asked = Math.min(Object(error).retryAfter ?? 0, RETRY_AFTER_MAX);
+            retries.deadline = performance.now() + asked + timeout;
           }
           const prepared = retries.after(error, url); // it leaves the node at once
           release();

@@ -77,7 +77,8 @@ class Leases {
    * @param {import("../index.js").WorkOptions} options
    */
   constructor(nodes, subscription, { idle = Infinity, signal }) {
-    this.isEndless = () => idle === Infinity && !signal?.aborted;
+    this.isRunning = () => !signal?.aborted;
+    this.isEndless = () => idle === Infinity && this.isRunning();
     this.nodes = nodes;
     this.subscription = subscription;
   }
@@ -114,9 +115,9 @@ class Leases {
     this.held.delete(lease);
     this.settling.add(lease);
     try {
-      await this.send(action, { leases: [lease], ...options });
+      await this.send(action, { leases: [lease], ...options }, { outwaits429: this.isRunning });
     } catch (cause) {
-      if (!(cause instanceof WeirError && cause.type === TOKEN_FAILURE)) {
+      if (!(cause instanceof WeirError && (cause.type === TOKEN_FAILURE || cause.status === 429))) {
         throw cause;
       }
       const detail = `the job comes again when its lease ends: ${cause.message}`;
@@ -222,7 +223,7 @@ class Job extends WeirEvent {
   async reply(data, options = {}) {
     checkOptions(options, "error namespace attributes once signal");
     const { namespace = `${this.namespace}/reply`, error, once = true, signal } = options;
-    const { nodes, subscription, isEndless } = this.#leases;
+    const { nodes, subscription, isEndless, isRunning } = this.#leases;
     const isReply = this.parent && this.namespace.endsWith("/reply");
     if (namespace === this.namespace || (isReply && !options.namespace)) {
       throw new TypeError(`${subscription} receives its own replies from ${this.namespace}; ` +
@@ -233,7 +234,7 @@ class Job extends WeirEvent {
     const attributes = { correlation, ...options.attributes, ...failure };
     const key = once ? `reply-${subscription}-${this.id}` : undefined;
     return produce(nodes, namespace, [data], { parent: this.id, attributes, key, signal },
-      { isPatient: true, outwaitsToken: isEndless });
+      { isPatient: true, outwaitsToken: isEndless, outwaits429: isRunning });
   }
 }
 

@@ -162,11 +162,14 @@ class Attempts:
         wait: float = 0.0,
         is_optional: bool = False,
         token_wait: TokenWait = TokenWait.NONE,
+        outwaits_429: bool = False,
     ) -> None:
         """The node may hold its answer back for `wait` seconds on purpose.
 
         An optional request gets one attempt, because the caller has better things to do.
+        With `outwaits_429`, the timeout begins again after each answer with that status.
         """
+        self._outwaits_429 = outwaits_429
         self._cluster = cluster
         self._is_optional = is_optional
         self._token_wait = TokenWait.ENDLESS if cluster.is_endless else token_wait
@@ -377,6 +380,9 @@ class Attempts:
                 raise _Failure(node, WrongCluster(error.detail), False) from None
             if error.status == 429:
                 self._retry_after = max(self._retry_after, exchange.retry_after)
+                if self._outwaits_429:
+                    pause = min(self._retry_after, RETRY_AFTER_SECONDS_MAX)
+                    self._deadline = time.monotonic() + pause + self._timeout
                 raise _Failure(node, WeirError(THROTTLED, 429), False) from None
             if error.type in _REFUSALS:
                 raise _Failure(node, error, False) from None

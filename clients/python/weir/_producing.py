@@ -66,6 +66,7 @@ async def store(
     at: datetime | None = None,
     is_optional: bool = False,
     token_wait: TokenWait = TokenWait.NONE,
+    outwaits_429: bool = False,
 ) -> Produced:
     timer = timer_members(delay, at)
     if key is None and (expect is not None or timer):
@@ -81,7 +82,7 @@ async def store(
         **timer,
     }
     wait = REPLICAS_SECONDS if replicas else 0
-    attempts = Attempts(cluster, cluster.timeout, wait, is_optional, token_wait)
+    attempts = Attempts(cluster, cluster.timeout, wait, is_optional, token_wait, outwaits_429)
     status, answer = await attempts.produce(Request("POST", "/events", query, body, headers), key)
     if answer.get("mixed"):
         cluster.warn_of_plain(namespace)

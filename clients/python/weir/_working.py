@@ -146,6 +146,7 @@ class AsyncJob(LeasedEvent):
             parent=self.id,
             key=f"reply-{self._worker.name}-{self.id}" if once else None,
             token_wait=self._worker.token_wait,
+            outwaits_429=True,
         )
 
 
@@ -210,7 +211,7 @@ class Worker:
         # If this fails, the leases end by themselves. That includes nodes up to 0.3.0, which have
         # no `return`; a nack in its place could park the jobs.
         try:
-            await self._send(verb, CLOSE_SECONDS, **options)
+            await self._send(verb, CLOSE_SECONDS, outwaits_429=False, **options)
         except LeaseLost:
             pass
         except WeirError as error:
@@ -230,7 +231,8 @@ class Worker:
 
     async def settle(self, verb: str, leases: Sequence[str | None], **options: object) -> None:
         try:
-            await self._send(verb, self.cluster.timeout, leases=leases, **options)
+            seconds = self.cluster.timeout
+            await self._send(verb, seconds, outwaits_429=True, leases=leases, **options)
         except LeaseLost:
             if verb == "ack":  # a failed job may come again, and then fails again
                 raise
@@ -245,8 +247,12 @@ class Worker:
         finally:
             self._held.difference_update(leases)
 
-    async def _send(self, verb: str, seconds: float, **options: object) -> None:
-        attempts = Attempts(self.cluster, seconds, token_wait=TokenWait.TIMEOUT)
+    async def _send(
+        self, verb: str, seconds: float, *, outwaits_429: bool = False, **options: object
+    ) -> None:
+        attempts = Attempts(
+            self.cluster, seconds, token_wait=TokenWait.TIMEOUT, outwaits_429=outwaits_429
+        )
         await attempts.call(self._request(verb, **options))
 
     def _request(self, verb: str, **options: object) -> Request:

@@ -9,7 +9,17 @@ import time
 from harness.certificates import Authority
 from harness.cluster import Cluster
 from harness.http_front import HttpFront, Seen
-from harness.package_client import MOMENT, PACKAGES, Client, scenario, shown, subscribe, texts, work
+from harness.package_client import (
+    COMPILED,
+    MOMENT,
+    PACKAGES,
+    Client,
+    scenario,
+    shown,
+    subscribe,
+    texts,
+    work,
+)
 from harness.slow_proxy import SlowProxy
 from harness.weir_test import Server, deadline_in, expect, expect_equal, main, slow_test, wait_until
 
@@ -119,6 +129,24 @@ def waits_while_a_proxy_answers_429(folder: str, package: str) -> None:
 
 
 @scenario
+def keeps_its_job_while_a_proxy_answers_429(folder: str, package: str) -> None:
+    if package in COMPILED:
+        return  # their workers settle the jobs themselves, and log a failure
+    node = Server(folder)
+    for name, options in {"ack": {}, "reply": {"reply": True, "idle": 30}}.items():
+        subscribe(node, name, "--ack-wait", "1h")
+        node.produce(f"/{name}", "x")
+        with HttpFront(node) as front:
+            client = Client(package, front, timeout=MOMENT)
+            client.send("work", subscription=name, hold=True, stop_after=1, **options).take("item")
+            front.refusals, front.retry_after = 3, MOMENT
+            expect_equal(client.send("go on").items(), [], "further jobs")
+            expect_equal(front.refusals, 0, "the remaining refusals")
+            expect(front.requests[-1].target.endswith("/ack"), "no ack", front.requests[-1])
+    expect_equal(texts(node, "/reply/reply"), ["X"])
+
+
+@scenario
 def outlasts_a_token_function_that_fails_or_hangs(folder: str, package: str) -> None:
     node = Server(folder)
     token = node.weir("access", "add", "boss", "--admin").lines[0]
@@ -143,6 +171,22 @@ def outlasts_a_token_function_that_fails_or_hangs(folder: str, package: str) -> 
         for client in pair:
             expect_equal(client.take("item")["text"], file.name)
             expect(token not in client.process.stderr.text(), "the token was printed")
+
+
+@scenario
+def outlasts_a_token_function_that_hangs_in_an_ordinary_call(folder: str, package: str) -> None:
+    node = Server(folder)
+    token = node.weir("access", "add", "boss", "--admin").lines[0]
+    subscribe(node, "a")
+    node.produce("/a", "1")
+    node.weir("access", "on")
+    file = pathlib.Path(folder, "token")
+    # Java's function then ignores interrupts, like a read from a socket.
+    file.write_text("stick" if package == "java" else "hang")
+    client = Client(package, node, token_file=file, timeout=MOMENT)
+    client.send("produce", namespace="/a", data="no").take("error")
+    file.write_text(token)
+    expect_equal(client.send("work", subscription="a").take("item")["text"], "1")
 
 
 def check_pool(folder: str, package: str, count: int) -> None:
