@@ -17,7 +17,7 @@ void inbox_deinit(struct inbox *inbox);
 
 static inline struct bytes inbox_bytes(const struct inbox *inbox)
 {
-    return bytes_of(inbox->data + inbox->start, inbox->length);
+    return bytes_of(inbox->data == NULL ? NULL : inbox->data + inbox->start, inbox->length);
 }
 
 // Appends. ERR_MEMORY leaves it as it was.
