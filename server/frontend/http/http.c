@@ -22,7 +22,8 @@ enum {
     BODY_DEADLINE_MS = 30000, // each BODY_BYTES_PER_SECOND adds a second
     BODY_BYTES_PER_SECOND = 8 * 1024,
     BODY_PAUSE_MS = 120000,
-    IDLE_DEADLINE_MS = 120000, // longer than a proxy keeps its connections, which is 60 s
+    IDLE_DEADLINE_MS = 120000,      // longer than a proxy keeps its connections, which is 60 s
+    LOST_TOKEN_DEADLINE_MS = 10000, // for a request with a new token
 };
 
 static struct http *http_of(const struct frontend *frontend)
@@ -410,6 +411,7 @@ static void begin_request(struct http *http, struct instant now)
     http->keeps_alive = false;
     http->is_head = false;
     http->is_waiting = false;
+    http->awaits_new_token = false;
 }
 
 static int http_feed(struct frontend *frontend, struct bytes bytes, struct instant now,
@@ -562,6 +564,9 @@ static struct instant usual_deadline(const struct http *http)
 static struct instant http_deadline(const struct frontend *frontend)
 {
     const struct http *http = http_of(frontend);
+    if (http->awaits_new_token && idle_refusal(http) != NULL) {
+        return instant_add(http->since, duration_ms(LOST_TOKEN_DEADLINE_MS));
+    }
     bool must_end = is_beyond_token_limit(http) || idle_refusal(http) != NULL;
     return must_end ? (struct instant){0} : usual_deadline(http);
 }
@@ -574,11 +579,16 @@ static int http_tick(struct frontend *frontend, struct instant now)
         return 0; // the deadline says what follows
     }
     const char *refusal = idle_refusal(http);
-    if (refusal != NULL) {
-        refuse_unasked(http, WIRE_BUSY, refusal, now);
+    if (refusal != NULL && refusal != TOKEN_LIMIT_EXCEEDED.text && !http->awaits_new_token) {
+        // A client that rotates its token is about to use this connection again.
+        http->awaits_new_token = true;
+        http->since = now;
+    }
+    if (!instant_reached(http_deadline(frontend), now)) {
         return 0;
     }
-    if (!instant_reached(usual_deadline(http), now)) {
+    if (refusal != NULL) {
+        refuse_unasked(http, WIRE_BUSY, refusal, now);
         return 0;
     }
     if (http->is_receiving) {

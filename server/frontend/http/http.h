@@ -81,6 +81,7 @@ struct http {
     struct session *session; // of one client: another token, another session. NULL: none yet
     uint8_t token[32];       // unless the session has a derived one
     bool has_token;
+    bool awaits_new_token; // the idle connection lost its token at `since`
 
     struct http_receiver receiver;
     struct instant since; // when the request began to come, or the last one was answered

@@ -164,16 +164,18 @@ def a_connection_counts_for_its_current_token(folder: str) -> None:
 @test
 def idle_http_connections_end_with_their_token(folder: str) -> None:
     server = Server(folder, "--io-threads", "3")
-    tokens = {name: add_token(server, name, *ALL) for name in ("shop", "mail", "stays")}
-    kept = {name: server.connect() for name in tokens}
+    tokens = {name: add_token(server, name, *ALL) for name in ("shop", "mail", "old", "stays")}
+    kept = {name: server.connect(timeout=40) for name in tokens}
     for name, connection in kept.items():
         expect_equal(ask_kept(connection, tokens[name]), 201)
+    server.weir("access", "remove", "old")
+    expect_equal(ask_kept(kept["old"], tokens["stays"]), 201, "a request with the next token")
     server.weir("access", "remove", "shop")
     server.weir("access", "change", "mail", "--expires", "2s")
     for name in "shop", "mail":
         [(status, body)] = answers_in(read_to_end(kept[name]))
         expect(status == 503 and b"no longer valid" in body, f"the end of {name}", body)
-    wait_connections(server, {"stays": 1, NONE: 1})
+    wait_connections(server, {"stays": 2, NONE: 1})
     expect_equal(ask_kept(kept["stays"], tokens["stays"]), 201)
 
 
