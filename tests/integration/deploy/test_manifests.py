@@ -237,13 +237,14 @@ def pods_return_from_a_backup_after_all_volumes_are_lost(folder: str) -> None:
         for host in hosts:
             deployment.start(host)
         deployment.expect_whole()
-        backup = os.path.join(folder, "backup")
+        # The job sees this folder in /var/lib. Its own /dev/shm would hide the test's folder.
+        backup = os.path.join(machines[first].folder, "lib", "backup")
         wait_until(lambda: deployment.weir(first, f"backup {backup}") is not None, "backup", 60)
         for host in hosts:
             deployment.processes[host].kill()
             shutil.rmtree(deployment.volume(host))
 
-        deployment.start(first, restore_job(backup))
+        deployment.start(first, restore_job("/var/lib/backup"))
         expect_equal(deployment.processes[first].wait(PATIENCE), 0, "exit status of the job")
         # The empty nodes meet first, and must not found a cluster of their own.
         for host in others:
