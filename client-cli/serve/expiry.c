@@ -2,8 +2,8 @@
 // need the right to trim. An age policy covers all workers, and replies that come after `serve` has
 // ended.
 //
-// A policy takes all events of its namespace, so `serve` sets it only while there are none, and
-// never replaces a policy. `weir retention set` does that, after it has asked.
+// A policy applies to all events of its namespace. So `serve` sets a policy only on an empty
+// namespace, and never replaces a policy. `weir retention set` does that, after it has asked.
 
 #include "client-cli/serve/expiry.h"
 

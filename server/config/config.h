@@ -270,7 +270,7 @@ int config_read_private_file(enum config_key key, const char *path, void *out, s
 
 // Reads the cluster secret in the file of that key; one newline at its end is not a part of it.
 // `out` has CONFIG_SECRET_BYTES_MAX bytes, for the caller to wipe. ERR_INVALID: the reason names
-// the file and the remedy; length 0: there is none.
+// the file and the remedy. The length is 0 if no secret is configured.
 int config_read_secret(const struct config *config, enum config_key key, uint8_t *out,
                        size_t *length_out, struct reason *reason) MUST_CHECK;
 
