@@ -121,6 +121,7 @@ int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **w
     weir->now.ns = now_ns;
     weir->until = weir->now;
     weir->redirects_until = weir->now;
+    weir->requests_paused_until = weir->now;
     weir->data_bytes_max = EVENT_DATA_BYTES_DEFAULT;
     list_init(&weir->draining);
     list_init(&weir->standings);
@@ -453,6 +454,9 @@ enum { OUTPUT_AHEAD = 256 * 1024 };
 
 static void send_requests(struct weir *weir, struct core *core)
 {
+    if (!instant_reached(weir->requests_paused_until, weir->now)) {
+        return;
+    }
     while (core_output(core).length < OUTPUT_AHEAD) {
         struct asked *asked = requests_waiting(&weir->requests);
         if (!asked || core_request(core, &asked->request, (uint64_t)(uintptr_t)asked) != 0) {
@@ -550,6 +554,9 @@ int64_t weir_deadline(const struct weir *weir)
         deadline = instant_earlier(deadline, produces_deadline(&weir->produces));
         deadline = instant_earlier(deadline, weir_acks_deadline(weir));
         deadline = instant_earlier(deadline, weir->watch_at);
+        if (!instant_reached(weir->requests_paused_until, weir->now)) {
+            deadline = instant_earlier(deadline, weir->requests_paused_until);
+        }
     }
     return deadline.ns;
 }

@@ -3,7 +3,7 @@
 
 #include "client/weir_state.h"
 
-enum { LEAVE_MS = 5000, START_WAIT_MS = 7500 };
+enum { LEAVE_MS = 5000, START_WAIT_MS = 7500, PAUSE_MS_MIN = 50, PAUSE_DOUBLINGS_MAX = 4 };
 
 void weir_drop(struct weir *weir, int err, const char *text)
 {
@@ -43,15 +43,38 @@ int64_t weir_patience_ms(const struct weir *weir, uint32_t code)
     return timeout_ms * 3 / 2 < START_WAIT_MS ? timeout_ms * 3 / 2 : START_WAIT_MS;
 }
 
-bool weir_try_next_node(struct weir *weir, struct refusals *refusals, int64_t wait_ms,
-                        struct bytes text)
+bool weir_must_stay(const struct weir *weir)
 {
-    if (weir->reconnect == WEIR_RECONNECT_NEVER && weir->is_good) {
-        return false; // the program relies on having all answers from one node
-    }
+    return weir->reconnect == WEIR_RECONNECT_NEVER && weir->is_good;
+}
+
+static void count_refusal(const struct weir *weir, struct refusals *refusals, int64_t wait_ms)
+{
     if (refusals->count++ == 0) {
         refusals->until = instant_add(weir->now, duration_ms(wait_ms));
     }
+}
+
+bool weir_wait_for_node(struct weir *weir, struct refusals *refusals, int64_t wait_ms)
+{
+    uint32_t doublings =
+        refusals->count < PAUSE_DOUBLINGS_MAX ? refusals->count : PAUSE_DOUBLINGS_MAX;
+    count_refusal(weir, refusals, wait_ms);
+    if (instant_reached(refusals->until, weir->now)) {
+        return false;
+    }
+    weir->requests_paused_until =
+        instant_add(weir->now, duration_ms((int64_t)PAUSE_MS_MIN << doublings));
+    return true;
+}
+
+bool weir_try_next_node(struct weir *weir, struct refusals *refusals, int64_t wait_ms,
+                        struct bytes text)
+{
+    if (weir_must_stay(weir)) {
+        return false;
+    }
+    count_refusal(weir, refusals, wait_ms);
     if (refusals->count >= weir->roster.count && instant_reached(refusals->until, weir->now)) {
         return false;
     }

@@ -67,7 +67,7 @@ void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
     weir_resume(weir);
 }
 
-// Whether the node has done nothing because it is not ready, and the request goes to the next one.
+// Whether the node has done nothing because it is not ready, and the request is sent again.
 // Requests for a node's own state do not wait: they are how people find out why it is not ready.
 static bool redirect_request(struct weir *weir, struct asked *asked, const struct reply *reply)
 {
@@ -82,9 +82,13 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
     // A node that has no leader has waited already, and a repair may never come.
     bool waits = !request_type_of(asked->request.kind)->is_diagnostic && code != WIRE_NO_LEADER &&
                  !awaits_repair;
-    return is_not_ready && !asked->is_here && !asked->never_moves &&
-           weir_try_next_node(weir, &asked->refusals, waits ? weir_patience_ms(weir, code) : 0,
-                              reply->error.text);
+    if (!is_not_ready || asked->is_here || asked->never_moves) {
+        return false;
+    }
+    int64_t wait_ms = waits ? weir_patience_ms(weir, code) : 0;
+    return code == WIRE_NOT_MEMBER && weir_must_stay(weir)
+               ? weir_wait_for_node(weir, &asked->refusals, wait_ms)
+               : weir_try_next_node(weir, &asked->refusals, wait_ms, reply->error.text);
 }
 
 // In a deep pipeline, a request leaves the processor's cache before its answer comes. Its buffer of

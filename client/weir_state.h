@@ -82,6 +82,7 @@ struct weir {
 
     struct produces produces;
     struct requests requests;
+    struct instant requests_paused_until; // see weir_wait_for_node
     struct list_node standings;
     struct list_node sending; // attachments that have something to send
     struct list_node telling; // or to hand out
@@ -135,6 +136,13 @@ int64_t weir_patience_ms(const struct weir *weir, uint32_t code);
 // been refused once per address and for `wait_ms`. Whether the request is to be sent again.
 bool weir_try_next_node(struct weir *weir, struct refusals *refusals, int64_t wait_ms,
                         struct bytes text);
+
+// Whether the program relies on having all further answers from the connected node.
+bool weir_must_stay(const struct weir *weir);
+
+// Like weir_try_next_node, for a client that must stay: pauses its requests, unless this one has
+// been refused for `wait_ms`. Whether the request is to be sent again.
+bool weir_wait_for_node(struct weir *weir, struct refusals *refusals, int64_t wait_ms);
 
 // Takes what the core has of hello and answers to produces, past all else. Returns whether it
 // has taken anything.

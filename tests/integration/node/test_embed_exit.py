@@ -211,8 +211,9 @@ def other_changes_wait_at_an_ordinary_member_that_has_just_started(folder: str) 
     node.start_with(other)
     other.start_with(node)
     wait_for_one_cluster(node, other)
+    node.stop()
     other.stop()
-    node.start_with(other)
+    node.start_with(other, options=["--start-wait=6s"])  # longer than the node holds two requests
     commands = (
         "produce -n /a -d x --connect-timeout 60s",
         "subscriptions create jobs -n /a",

@@ -226,6 +226,45 @@ START_TEST(nodes_that_are_not_ready_are_tried_for_a_bounded_time)
 }
 END_TEST
 
+// The node refuses a request because it has just started. Returns how long the client pauses.
+static int64_t refuse_as_starting(struct scripted_cluster *cluster)
+{
+    int64_t refused_at = cluster->now;
+    cluster_error(cluster, cluster_take(cluster, REQUEST_GET).id, WIRE_NOT_MEMBER);
+    cluster_expect_nothing(cluster);
+    ck_assert_int_eq(weir_want(cluster->weir), WEIR_WANT_BYTES);
+    ck_assert(!cluster_has_request(cluster));
+    cluster->now = weir_deadline(cluster->weir);
+    weir_tick(cluster->weir, cluster->now);
+    return (cluster->now - refused_at) / 1000000;
+}
+
+START_TEST(a_client_that_must_stay_waits_for_its_starting_node)
+{
+    struct scripted_cluster cluster;
+    struct weir_options options = {.size = sizeof options, .reconnect = WEIR_RECONNECT_NEVER};
+    uint64_t ticket;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    ck_assert_int_eq(weir_ping(cluster.weir, NULL, &ticket), 0);
+    answer_pong(&cluster, cluster_take(&cluster, REQUEST_PING).id);
+    expect_result(&cluster, ticket, WEIR_RESULT_PONG, 0);
+
+    ck_assert_int_eq(weir_get(cluster.weir, id_5, NULL, &ticket), 0);
+    ck_assert_int_eq(refuse_as_starting(&cluster), 50);
+    ck_assert_int_eq(refuse_as_starting(&cluster), 100);
+    answer_events(&cluster, cluster_take(&cluster, REQUEST_GET).id, 5, 1);
+    expect_result(&cluster, ticket, WEIR_RESULT_EVENTS, 0);
+
+    ck_assert_int_eq(weir_get(cluster.weir, id_5, NULL, &ticket), 0);
+    ck_assert_int_eq(refuse_as_starting(&cluster), 50);
+    cluster.now += INT64_C(7500000000);
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_GET).id, WIRE_NOT_MEMBER);
+    expect_result(&cluster, ticket, WEIR_RESULT_EVENTS, WEIR_ERR_DENIED);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 static uint64_t retire(struct scripted_cluster *cluster)
 {
     struct weir_cluster_action action = {
@@ -426,6 +465,7 @@ int main(void)
     suite_add(suite, what_is_no_request_is_refused_at_once);
     suite_add(suite, reads_are_asked_again_at_the_next_node);
     suite_add(suite, nodes_that_are_not_ready_are_tried_for_a_bounded_time);
+    suite_add(suite, a_client_that_must_stay_waits_for_its_starting_node);
     suite_add(suite, an_action_is_never_repeated);
     suite_add(suite, namespaces_come_row_by_row);
     suite_add(suite, chunks_come_as_they_are);
