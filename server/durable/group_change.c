@@ -179,8 +179,9 @@ static void change_write(struct change *change)
         return;
     }
     if (!writer_may_write(groups)) {
-        change_end(change, ERR_DENIED,
-                   "this node cannot write now: run weir cluster status to see why");
+        struct reason why_not;
+        cluster_why_not(groups->service->node, &why_not);
+        change_end(change, ERR_DENIED, why_not.text);
         return;
     }
     int err = change->kind == SUBSCRIPTION_CHECKPOINT ? 0 : encode_event(change);
