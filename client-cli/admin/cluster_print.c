@@ -8,6 +8,7 @@
 
 #include "client-cli/admin/cluster_print.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +16,7 @@
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "proto/model/alarm.h"
+#include "proto/model/format.h"
 
 static bool is_equal(const struct weir_member *row)
 {
@@ -209,6 +211,19 @@ static int print_links(struct output *output, const struct cluster_table *table)
     return output_text(output, between[0] == ',' ? "\n" : "Links:     encrypted\n");
 }
 
+static const char *upgrade_advice(uint32_t format)
+{
+    static const char *const ADVICE[] = {
+        [0] = "",
+        [FORMAT_FIRST] = " (numbered events need 2: weir cluster upgrade)",
+        [FORMAT_NUMBERED] = " (long-lived Redis queues need 3: weir cluster upgrade)",
+        [FORMAT_COMPACT] = " (timers need 4: weir cluster upgrade)",
+    };
+    static_assert(sizeof(ADVICE) / sizeof(ADVICE[0]) == FORMAT_NEWEST,
+                  "each older format needs its advice");
+    return format < FORMAT_NEWEST ? ADVICE[format] : "";
+}
+
 // A node without a cluster has no format yet, and there are no voters before the first numbered
 // produce.
 static int print_numbering(struct output *output, const struct weir_cluster_status *cluster)
@@ -216,10 +231,7 @@ static int print_numbering(struct output *output, const struct weir_cluster_stat
     if (cluster->actor == 0) {
         return 0;
     }
-    const char *advice = cluster->format == 1 ? " (numbered events need 2: weir cluster upgrade)"
-                         : cluster->format == 2
-                             ? " (long-lived Redis queues need 3: weir cluster upgrade)"
-                             : "";
+    const char *advice = upgrade_advice(cluster->format);
     int err = output_text(output, "Format:    %" PRIu32 "%s\n", cluster->format, advice);
     if (err != 0 || cluster->voters_count == 0) {
         return err;
