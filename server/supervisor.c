@@ -21,9 +21,10 @@
 #include "storage/store_threads.h"
 
 enum {
-    FATAL_ANSWER_MS = 200, // for producers to be told that the outcome is unknown
-    DRAIN_MS_MAX = 1000,   // after the configured delay, for HTTP requests under way
-    RESIGN_MS_MAX = 1500,  // for those requests and for the election of another leader
+    FATAL_ANSWER_MS = 200,  // for producers to be told that the outcome is unknown
+    DRAIN_MS_MAX = 1000,    // after the configured delay, for HTTP requests under way
+    RESIGN_MS_MAX = 1500,   // for those requests and for the election of another leader
+    REPLICAS_MS_MAX = 1000, // then, for other nodes to store the last produces
     DRAIN_STEP_MS = 5,
     NEW_NODE_STEP_MS = 100, // only a new node can find that it must not start
 };
@@ -59,6 +60,16 @@ static void drain_requests(struct supervisor *supervisor)
     hand_over_lead(supervisor->node, earliest_ms + RESIGN_MS_MAX);
 }
 
+// Once the links have ended, a produce that waits for replicas can only be answered as late.
+static void wait_for_replicas(struct cluster_view *view)
+{
+    int64_t latest_ms = now_ms() + REPLICAS_MS_MAX;
+    atomic_store(&view->refuses_produces, true);
+    while (atomic_load(&view->replica_produces) > 0 && now_ms() < latest_ms) {
+        (void)poll(NULL, 0, DRAIN_STEP_MS);
+    }
+}
+
 void supervisor_stop(struct supervisor *supervisor, const char *cause)
 {
     assert(!supervisor->is_stopping);
@@ -67,6 +78,7 @@ void supervisor_stop(struct supervisor *supervisor, const char *cause)
     logger_write(supervisor->logger, LOG_INFO, "server", "%s: stopping", cause);
     lifecycle_stop(supervisor->lifecycle);
     drain_requests(supervisor);
+    wait_for_replicas(&supervisor->node->view);
     net_shut_down(supervisor->net);
 }
 

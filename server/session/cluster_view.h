@@ -48,6 +48,11 @@ struct cluster_view {
     atomic_uint_fast64_t timers_cancelled;
     atomic_uint_fast64_t timers_fired;
 
+    // Before it ends its links, a stopping node sets `refuses_produces`, and waits until
+    // `replica_produces` is 0. That counts the unanswered produces that need other nodes.
+    atomic_bool refuses_produces;
+    atomic_uint replica_produces;
+
     // what loops want to be woken for
     atomic_uint stable_readers;  // subscriptions in stable order, or with marks of the frontier
     atomic_uint replica_waiters; // produces that wait for other nodes

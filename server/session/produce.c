@@ -93,6 +93,7 @@ static struct produce *produce_new(struct session *session, const struct request
                 .remarks = draft->may_be_mixed ? mixed_events_remark(service, events) : 0,
                 .memory_bytes = events.length,
                 .may_wait = produce_may_wait(session, request) || draft->has_parents,
+                .needs_replicas = request->produce.replicas > 1,
             },
         .replicas = request->produce.replicas,
         .replicas_timeout_ms = request->produce.replicas_timeout_ms,

@@ -46,6 +46,9 @@ void produce_discharge(struct queued_produce *queued)
     session->append_bytes -= queued->memory_bytes;
     atomic_fetch_sub_explicit(&session->service->node->append_bytes[queued->may_wait],
                               queued->memory_bytes, memory_order_relaxed);
+    if (queued->needs_replicas) {
+        atomic_fetch_sub(&session->service->node->view.replica_produces, 1);
+    }
     session_relieve(session);
 }
 
@@ -303,6 +306,14 @@ static int add_wait(struct queued_produce *queued, const struct request_after *a
     return err;
 }
 
+// Returns false if the node has begun to refuse produces since it admitted this one. It counts
+// first, so that a stopping node either sees the count or refuses the produce.
+static bool count_replica_produce(struct cluster_view *view)
+{
+    atomic_fetch_add(&view->replica_produces, 1);
+    return !atomic_load(&view->refuses_produces);
+}
+
 void produce_enqueue(struct queued_produce *queued, const struct request_after *after,
                      const struct last_id *last_id, const struct produce_draft *draft)
 {
@@ -314,6 +325,10 @@ void produce_enqueue(struct queued_produce *queued, const struct request_after *
     session->append_bytes += queued->memory_bytes;
     atomic_fetch_add_explicit(&session->service->node->append_bytes[queued->may_wait],
                               queued->memory_bytes, memory_order_relaxed);
+    if (queued->needs_replicas && !count_replica_produce(&session->service->node->view)) {
+        produce_refuse(queued, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
+        return;
+    }
     bool awaits_events = after->cursor.length > 0 || draft->has_parents;
     if (!err && !awaits_events && !queued->causes && list_is_empty(&session->produces) &&
         !waits_for_other_kind(queued)) {

@@ -23,7 +23,8 @@ struct queued_produce {
     struct duration causes_waited; // counts towards the timeout of a numbered produce
     size_t memory_bytes;           // charged to its session and to the node
     uint32_t remarks;
-    bool may_wait; // selects the budget in node->append_bytes
+    bool may_wait;       // selects the budget in node->append_bytes
+    bool needs_replicas; // counts in view.replica_produces
 };
 
 // Whether a PRODUCE or NUMBERED cannot be taken now: too much of this session is not stored yet, or

@@ -10,6 +10,7 @@
 #include "server/session/client_list.h"
 #include "server/session/consumer.h"
 #include "server/session/derived_access.h"
+#include "server/session/node.h"
 #include "server/session/numbered.h"
 #include "server/session/produce.h"
 #include "server/session/produce_queue.h"
@@ -138,7 +139,8 @@ int session_submit(struct session *session, const struct request *request, struc
     if (err) {
         return err;
     }
-    if (service->is_shutting_down && is_produce(request)) {
+    if (is_produce(request) &&
+        (service->is_shutting_down || atomic_load(&service->node->view.refuses_produces))) {
         session_refuse_produce(session, request->id, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     } else if (service->is_shutting_down) {
         audit_request(session, request, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);

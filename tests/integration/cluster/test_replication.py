@@ -107,6 +107,35 @@ def produce_waits_for_replicas_and_says_how_many(folder):
         expect_equal(len(cluster[1].events("-n", "/a")), 2, "events: nothing is undone")
 
 
+@test
+def a_node_that_stops_waits_for_the_replicas_of_accepted_produces(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        for peer in (2, 3):  # so that some produces always wait
+            cluster.proxy.rule(1, peer, delay=0.1)
+        hosts = ",".join(f"127.0.0.1:{node.port}" for node in cluster.running())
+        options = ("-H", hosts, "--replicas", "2", "--timeout", "60s", "--connect-timeout", "60s")
+        producer = Producer(cluster[1], "p", "/a", options=options, pace=100)
+        producer.process.stdout.wait_count(20, 60)
+        cluster[1].stop(60)
+        producer.process.stdout.wait_count(producer.fed + 20, 60)
+        ids = producer.finish()
+        cluster[1].start()
+        cluster.wait_equal(60)
+        stored = {event["id"]: event["data"] for event in cluster[2].events("-n", "/a")}
+        expect_equal([stored.get(id_) for id_ in ids], list(map(producer.line, range(len(ids)))))
+
+
+@test
+def a_node_that_is_cut_off_stops_and_says_that_replicas_are_missing(folder: str) -> None:
+    with Cluster(folder, 2) as cluster:
+        cluster.proxy.part([1], [2])
+        options = ("--replicas", "2", "--timeout", "10m")
+        producer = cluster[1].weir_start("produce", "-n", "/a", "-d", "x", *options)
+        wait_until(lambda: cluster[1].events("-n", "/a"), "the event is stored", 60)
+        cluster[1].stop(60)
+        expect_equal(producer.wait(60), 4, "exit status")
+
+
 def check_all(cluster, producers):
     """Everything acknowledged is there, once, with its id, in the order of its producer."""
     cluster.wait_equal(60)
