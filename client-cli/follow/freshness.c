@@ -1,6 +1,7 @@
 // The comparison is that of `weir cluster verify`, which also reaches members without a link in a
 // large cluster. A busy cluster is never equal, so a member that is ahead is not a problem yet: the
-// node only has to reach the counters that were announced at the time of the comparison.
+// node only has to reach the counters that were announced at the time of the comparison. The table
+// of members has no counters for numbered events, so a barrier waits for these.
 
 #include "client-cli/follow/freshness.h"
 
@@ -17,6 +18,12 @@
 #include "proto/model/version_vector.h"
 
 enum { CATCH_UP_MS = 5000, PROBLEMS_NAMED_MAX = 8, PROBLEM_TEXT_SIZE = 120 };
+
+struct comparison {
+    struct version_vector announced;
+    uint64_t checksum; // of the node's log
+    bool may_lack_numbered;
+};
 
 static PRINTF_LIKE(2, 3) void add_problem(struct freshness_report *report, const char *format, ...)
 {
@@ -106,12 +113,25 @@ static bool hides_events(const struct cluster_table *table)
     return false;
 }
 
+static bool may_lack_numbered(const struct cluster_table *table)
+{
+    for (size_t i = 0; table->status->leader != 0 && i < table->members_count; i++) {
+        if (table->members[i].verdict == WEIR_VERDICT_AHEAD) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Replaces the report. `comparison` is zeroed, or has the result of an earlier call.
 static int compare_members(const struct cli *cli, struct weir *weir,
-                           struct freshness_report *report, struct version_vector *announced)
+                           struct freshness_report *report, struct comparison *comparison)
 {
     const struct weir_cluster_action action = {.size = sizeof action, .kind = WEIR_CLUSTER_VERIFY};
     struct cluster_table table;
     uint64_t ticket = 0;
+    *report = (struct freshness_report){0};
+    version_vector_clear(&comparison->announced);
     int err = weir_cluster(weir, &action, NULL, &ticket);
     const struct weir_result *result;
     int status = cli_answer(cli, weir, err, ticket, &result);
@@ -131,12 +151,16 @@ static int compare_members(const struct cli *cli, struct weir *weir,
     }
     err = cluster_table_read(&table, result);
     if (err == 0) {
-        err = find_announced(&table, announced);
-        judge_members(&table, announced->count > 0, report);
+        uint64_t checksum = table.status->checksum;
+        bool has_grown = comparison->checksum != 0 && comparison->checksum != checksum;
+        err = find_announced(&table, &comparison->announced);
+        judge_members(&table, comparison->announced.count > 0 || has_grown, report);
+        comparison->checksum = checksum;
+        comparison->may_lack_numbered = may_lack_numbered(&table);
         report->hides_events = hides_events(&table);
     }
     if (err == 0) {
-        err = add_held(&table, announced);
+        err = add_held(&table, &comparison->announced);
     }
     cluster_table_deinit(&table);
     return err != 0 ? cli_fail(err, NULL) : 0;
@@ -180,15 +204,37 @@ static int await_announced(const struct cli *cli, struct weir *weir,
     return status;
 }
 
+// Compares again after the barrier. A member may still be ahead, but if the log has grown, the node
+// does fetch.
+static int await_numbered(const struct cli *cli, struct weir *weir, struct freshness_report *report,
+                          struct comparison *comparison)
+{
+    const struct weir_request_options options = {.size = sizeof options, .never_moves = true};
+    uint64_t ticket = 0;
+    int err = weir_barrier(weir, &options, &ticket);
+    const struct weir_result *result;
+    int status = cli_answer(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    if (result->err != 0) {
+        add_problem(report, "this node may lack numbered events: %s", result->text);
+        return 0;
+    }
+    return compare_members(cli, weir, report, comparison);
+}
+
 static int examine_node(const struct cli *cli, struct weir *weir, struct freshness_report *report)
 {
-    struct version_vector announced = {0};
-    *report = (struct freshness_report){0};
-    int status = compare_members(cli, weir, report, &announced);
-    if (status == 0 && announced.count > 0) {
-        status = await_announced(cli, weir, &announced, report);
+    struct comparison comparison = {0};
+    int status = compare_members(cli, weir, report, &comparison);
+    if (status == 0 && comparison.may_lack_numbered) {
+        status = await_numbered(cli, weir, report, &comparison);
     }
-    version_vector_deinit(&announced);
+    if (status == 0 && comparison.announced.count > 0) {
+        status = await_announced(cli, weir, &comparison.announced, report);
+    }
+    version_vector_deinit(&comparison.announced);
     return status;
 }
 

@@ -93,6 +93,24 @@ def events_in_flight_are_waited_for(folder):
 
 
 @test
+def numbered_events_in_flight_are_waited_for(folder: str) -> None:
+    """The status has no row for their series, so it does not say how far the node is behind."""
+    with Cluster(folder, 3) as cluster:
+        cluster[1].produce("/a", "first", options=("--expect", "any", "--timeout", "60s"))
+        leader = cluster[wait_until(lambda: cluster[1].cluster_status()["leader"], "a leader", 60)]
+        node = cluster[leader.number % 3 + 1]
+        cluster.proxy.rule(leader.number, node.number, delay=0.1)
+        producer = Producer(leader, "p", "/b", options=("--expect", "any"), pace=100)
+        for number in range(3):
+            producer.process.stdout.wait_count(producer.fed + 10, 60)
+            acknowledged, path = len(producer.acknowledged()), os.path.join(folder, f"e{number}")
+            node.weir("export", path, seconds=60)
+            expect(exported(path) > acknowledged, "the export lacks acknowledged events")
+            node.weir("backup", os.path.join(folder, "backup"), seconds=60)
+        producer.finish()
+
+
+@test
 def an_export_works_where_members_cannot_be_compared(folder):
     server, path = Server(folder), os.path.join(folder, "export")
     server.produce("/a", "x")
