@@ -238,6 +238,7 @@ integration_tests = {
     'released_options': 400,
     'released_projections': 120,
     'released_removals': 120,
+    'released_rolling': 400,
     'released_sites': 240,
     'released_tests': 900,
     'released_upgrade': 120,

@@ -1,25 +1,19 @@
 #!/usr/bin/env python3
 """A cluster of version 1.0.0 is upgraded as docs/upgrading.md says, while its clients all work."""
 
-import contextlib
 import gzip
 import json
 import os
 import pathlib
 import signal
-import subprocess
 import sys
-import threading
-from collections import Counter
-from collections.abc import Iterable
 
 from harness.cluster import Cluster, Member, secret_env
 from harness.released import Programs
-from harness.weir_test import CLI, ROOT, SERVER, SLOWNESS, Failure, Process, Server
+from harness.weir_test import CLI, ROOT, SERVER, Process
 from harness.weir_test import expect, expect_equal, main, run_weir, slow_test, wait_until
+from upgrade_load import PATIENCE, Producer, check_copies, expect_same, hosts_of
 
-PATIENCE = 90
-LINES_PER_SECOND_MAX = 50  # of one producer, so that the followers keep up on a busy machine
 WITH_SERVER = {"PATH": os.path.dirname(SERVER)}
 INPUT = ("-n", "/in/**")
 
@@ -34,58 +28,8 @@ Weir(*(f"http://{host}" for host in sys.argv[1].split(","))).process("/position"
 """
 
 
-def hosts_of(nodes: Iterable[Server]) -> str:
-    return ",".join(f"127.0.0.1:{node.port}" for node in nodes)
-
-
 def printed_ids(*consumers: Process) -> list[str]:
     return [json.loads(line)["id"] for process in consumers for line in process.stdout.lines()]
-
-
-def expect_same(actual: Iterable, wanted: Iterable, what: str) -> None:
-    """In any order, but equally often."""
-    actual, wanted = Counter(actual), Counter(wanted)
-    missing, extra = list(wanted - actual), list(actual - wanted)
-    expect(actual == wanted, f"{what} differ", {"missing": missing[:9]}, {"extra": extra[:9]})
-
-
-class Producer:
-    """Sends the lines 1, 2, ... until `finish`."""
-
-    def __init__(self, weir: str, hosts: str, namespace: str, *options: str) -> None:
-        self.namespace, self.is_numbered, self.sent = namespace, bool(options), 0
-        command = (weir, "-H", hosts, "produce", "-n", namespace, "--lines", "-", *options)
-        self.process = Process(command, stdin=subprocess.PIPE)
-        self.finishing = threading.Event()
-        self.thread = threading.Thread(target=self._send, daemon=True)
-        self.thread.start()
-
-    def _send(self) -> None:
-        with contextlib.suppress(BrokenPipeError, Failure):  # the test notices the lack of progress
-            while not self.finishing.wait(SLOWNESS / LINES_PER_SECOND_MAX):
-                self.sent += 1
-                self.process.popen.stdin.write(b"%d\n" % self.sent)
-                self.process.stdout.wait_count(self.sent - 10, PATIENCE)
-
-    def wait_for_progress(self) -> None:
-        self.process.stdout.wait_count(self.sent + 20, PATIENCE)
-
-    def finish(self) -> None:
-        self.finishing.set()
-        self.thread.join()
-        self.process.popen.stdin.close()
-        expect_equal(self.process.wait(PATIENCE), 0, f"exit of the producer of {self.namespace}")
-
-    def check(self, node: Server) -> None:
-        """Each acknowledged id has its line. Only a plain producer may store a line twice."""
-        events = node.events("-n", self.namespace)
-        stored = {event["id"]: int(event["data"]) for event in events}
-        lines = list(range(1, self.sent + 1))
-        found = [stored.get(line.split()[0]) for line in self.process.stdout.lines()]
-        expect_equal(found, lines, f"acknowledged lines of {self.namespace}")
-        if self.is_numbered:
-            expect_equal([event["number"] for event in events], lines, "numbers")
-            expect_equal(list(stored.values()), lines, "order of the numbered lines")
 
 
 class Installation:
@@ -184,15 +128,6 @@ class Installation:
             self.wait_for_backup_point()
         self.stop_followers()
         self.cluster.wait_equal(PATIENCE)
-
-
-def check_copies(source: Server, target: Server, pattern: str) -> None:
-    originals, copies = source.events("-n", pattern), target.events("-n", pattern)
-    expect_same(
-        ((copy["attributes"]["original-id"], copy["namespace"], copy["data"]) for copy in copies),
-        ((event["id"], event["namespace"], event["data"]) for event in originals),
-        f"the copies of {pattern}",
-    )
 
 
 def check_nothing_is_lost(installation: Installation) -> None:
