@@ -144,6 +144,7 @@ TABLE = {
     "client-cli/admin": COMMAND
     + ["proto/model/glob.h"]  # which policies overlap
     + ["proto/model/alarm.h"]  # the alarms that fail a verify
+    + ["proto/model/format.h"]  # the formats for which the status suggests an upgrade
     # Signing needs no client.
     + ["proto/model/derived_token.h", "proto/model/rights_text.h", "proto/model/token.h"],
     "client-cli/common": PROGRAM
