@@ -4,6 +4,7 @@ and d: each a network namespace with an /etc and a /var/lib of its own."""
 
 import os
 import re
+import shlex
 import shutil
 import signal
 import subprocess
@@ -77,6 +78,15 @@ def a_cluster_is_started_extended_and_reduced_by_the_commands_of_the_page(folder
         nodes["c"].kill()
         machines["d"].run(without_questions(retire))
         wait_until(lambda: all_are_equal(machines["a"], 1), "a cluster of two", 60)
+
+
+@test
+def one_line_starts_three_nodes_on_a_machine(folder: str) -> None:
+    [line] = blocks("install.md", "From a release")[1]
+    with Network(folder, "a") as machines:
+        script = shlex.quote(line + "; wait")
+        machines["a"].start(f"unshare --pid --fork --kill-child bash -c {script}")
+        wait_until(lambda: all_are_equal(machines["a"], 2), "a cluster of three", 60)
 
 
 def in_var_lib(command):
