@@ -245,6 +245,7 @@ static int add_events(const struct cli *cli, const struct options *options, stru
                                                .files = writer.list.files_count};
         outcome = backup_summary_print(cli, options->format, &summary);
     }
+    backup_dir_release_if_unused(&writer.dir);
     backup_writer_close(&writer);
     if (outcome != 0) {
         return outcome;

@@ -3,6 +3,7 @@
 
 #include "client-cli/backup/backup_dir.h"
 
+#include <assert.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -54,12 +55,15 @@ static int take_lock(struct backup_dir *dir, struct reason *reason)
     if (dir->lock_fd < 0) {
         return fail_with(dir, "create", LOCK_NAME, reason);
     }
-    if (flock(dir->lock_fd, LOCK_EX | LOCK_NB) < 0) {
-        return errno == EWOULDBLOCK ? reason_set(reason, ERR_LOCKED,
-                                                 "another weir backup is writing to %s: wait until "
-                                                 "it is done",
-                                                 dir->path)
-                                    : fail_with(dir, "lock", LOCK_NAME, reason);
+    bool is_held = flock(dir->lock_fd, LOCK_EX | LOCK_NB) == 0;
+    if (!is_held && errno != EWOULDBLOCK) {
+        return fail_with(dir, "lock", LOCK_NAME, reason);
+    }
+    // The previous holder may have deleted the file, and then its lock keeps nobody out.
+    struct stat file;
+    if (!is_held || (fstat(dir->lock_fd, &file) == 0 && file.st_nlink == 0)) {
+        return reason_set(reason, ERR_LOCKED,
+                          "another weir backup is writing to %s: wait until it is done", dir->path);
     }
     return 0;
 }
@@ -103,6 +107,22 @@ void backup_dir_close(struct backup_dir *dir)
         close(dir->fd);
     }
     dir->fd = dir->lock_fd = -1;
+}
+
+static bool lacks(const struct backup_dir *dir, const char *name)
+{
+    return faccessat(dir->fd, name, F_OK, 0) < 0 && errno == ENOENT;
+}
+
+void backup_dir_release_if_unused(const struct backup_dir *dir)
+{
+    assert(dir->lock_fd >= 0);
+    char first[BACKUP_FILE_NAME_LENGTH + 1];
+    backup_file_name(1, first);
+    if (lacks(dir, BACKUP_LIST_NAME) && lacks(dir, first)) {
+        (void)unlinkat(dir->fd, BACKUP_BEGUN_NAME, 0);
+        (void)unlinkat(dir->fd, LOCK_NAME, 0);
+    }
 }
 
 void backup_dir_remove(const char *path)

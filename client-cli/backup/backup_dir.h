@@ -23,6 +23,9 @@ int backup_dir_open_to_read(struct backup_dir *dir, const char *path,
                             struct reason *reason) MUST_CHECK;
 void backup_dir_close(struct backup_dir *dir);
 
+// If no run has saved anything, deletes the begun list and the lock. They would reserve the
+// directory for this cluster, and for a backup without points. Close the directory next.
+void backup_dir_release_if_unused(const struct backup_dir *dir);
 // Deletes a backup with its directory, if nothing else is in there.
 void backup_dir_remove(const char *path);
 

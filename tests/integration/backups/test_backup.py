@@ -57,6 +57,20 @@ def a_run_adds_what_is_new(folder):
 
 
 @test
+def a_refused_run_neither_reserves_a_directory_nor_harms_a_backup(folder: str) -> None:
+    server = Server(folder)
+    new, old = os.path.join(folder, "new"), os.path.join(folder, "old")
+    shop = {"WEIR_TOKEN": server.weir("access", "add", "shop", "--read", "/a").stdout.strip()}
+    add(server, old)
+    before = sorted(os.listdir(old)), verify(old)
+    server.produce("/a", "x")
+    for path in (new, old):
+        server.weir("backup", path, env=shop, status=FAILED)
+    server.weir("backup", new, "--keep", "1d")
+    expect_equal((sorted(os.listdir(old)), verify(old)), before, "the earlier backup")
+
+
+@test
 def a_run_that_was_killed_is_continued(folder):
     server, path = Server(folder), os.path.join(folder, "backup")
     fill(server, 8)
