@@ -9,6 +9,7 @@ import shutil
 from pathlib import Path
 
 SOURCES = Path(__file__).resolve().parent / "weir_bin"
+LICENSE_FILE = SOURCES.parent.parent / "LICENSE"
 SUMMARY = "The programs of the weir event stream server: weir-server and weir"
 LICENSE = "Apache-2.0 for weir; share/doc has the licences of the bundled libraries"
 NPM_CPUS = {"x86_64": "x64", "aarch64": "arm64"}
@@ -23,6 +24,10 @@ def copy_programs(top: Path, target: Path) -> None:
         copy.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(path, copy)
         copy.chmod(0o755 if path.parent.name == "bin" else 0o644)
+
+
+def readme(version: str) -> str:
+    return (SOURCES / "README.md").read_text(encoding="utf-8").replace("VERSION", version)
 
 
 def wheel_tag() -> str:
@@ -50,6 +55,9 @@ def lay_out_wheel(top: Path, target: Path, version: str) -> None:
             f"Version: {version}",
             f"Summary: {SUMMARY}",
             f"License: {LICENSE}",
+            "Description-Content-Type: text/markdown",
+            "",
+            *readme(version).splitlines(),
         ],
         "WHEEL": [
             "Wheel-Version: 1.0",
@@ -65,6 +73,7 @@ def lay_out_wheel(top: Path, target: Path, version: str) -> None:
     }
     info = target / f"weir_bin-{version}.dist-info"
     info.mkdir()
+    shutil.copyfile(LICENSE_FILE, info / "LICENSE")
     for name, lines in files.items():
         (info / name).write_text("\n".join(lines) + "\n", encoding="utf-8")
 
@@ -77,7 +86,9 @@ def lay_out_npm_package(top: Path, target: Path, version: str) -> None:
     """npm links the commands to the programs themselves, so no script runs at installation."""
     copy_programs(top, target)
     shutil.copyfile(SOURCES / "index.js", target / "index.js")
-    (target / "LICENSE").write_text(LICENSE + "\n", encoding="utf-8")
+    (target / "README.md").write_text(readme(version), encoding="utf-8")
+    text = LICENSE_FILE.read_text(encoding="utf-8")
+    (target / "LICENSE").write_text(f"{LICENSE}.\n{text}", encoding="utf-8")
     description = {
         "name": "weir-bin",
         "version": version,

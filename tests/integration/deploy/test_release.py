@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import tarfile
 import zipfile
+from pathlib import Path
 from urllib.parse import unquote
 
 from debian_packages import call, make_packages
@@ -170,6 +171,34 @@ def check_client_readmes(release: str) -> None:
         expect("](../" not in text, "a link leaves the package")
 
 
+def check_manual(release: str, folder: str) -> None:
+    call("tar", "-xf", only_file(release, "weir-manual-*.tar.gz"), "-C", folder)
+    top = Path(only_file(folder, "weir-manual-*"))
+    pages = ("README.md", "CHANGELOG.md", "docs/**/*.md", "examples/**/*.md", "clients/*/README.md")
+    dead = [
+        (page, target)
+        for pattern in pages
+        for page in top.glob(pattern)
+        for target in re.findall(r"\]\(([^):#\s]+)[)#]", page.read_text("utf-8"))
+        if not (page.parent / target).exists()
+    ]
+    expect_equal(dead, [], "dead links")
+
+
+def check_program_readmes(release: str) -> None:
+    """Both packages of weir-bin name the manual, and have the text of the licence."""
+    manual = os.path.basename(only_file(release, "weir-manual-*.tar.gz"))
+    licence = Path(ROOT, "LICENSE").read_text("utf-8")
+    with zipfile.ZipFile(only_file(release, "weir_bin-*.whl")) as wheel:
+        info = {Path(name).name: name for name in wheel.namelist() if ".dist-info/" in name}
+        pip = [wheel.read(info[name]).decode() for name in ("METADATA", "LICENSE")]
+    package = only_file(release, "weir-bin-*.tgz")
+    npm = [call("tar", "-xOf", package, f"package/{name}") for name in ("README.md", "LICENSE")]
+    for readme, text in (pip, npm):
+        expect(manual in readme, "the manual is not named", readme)
+        expect(licence in text, "the licence is missing", text)
+
+
 def make_libfyaml(folder, version):
     """A library that only reports its version."""
     prefix = os.path.join(folder, "libfyaml-" + version)
@@ -204,6 +233,8 @@ def a_release_is_reproducible_and_its_programs_run_once_installed(folder):
     with tarfile.open(only_file(first, "weir-client-*.tgz")) as package:
         expect("package/src/index.js" in package.getnames(), "npm's package", package.getnames())
     check_client_readmes(first)
+    check_program_readmes(first)
+    check_manual(first, folder)
 
     root = os.path.join(folder, "root")
     make_bare_root(root)
