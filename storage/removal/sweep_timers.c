@@ -178,6 +178,22 @@ static int take_cancelled(struct store *store, const struct due_entry *entries, 
     return rows_close(store, &rows, result);
 }
 
+// Lists a cancelled SET again if its chunk is damaged or has not arrived, for the next pass. The
+// edit knows only the first damaged chunk of each strand, so the later entries stay too.
+static void keep_unswept(struct sweep *sweep, const struct due_entry *entries, size_t count)
+{
+    struct sweep_edit *edit = &sweep->edit;
+    for (size_t i = 0; i < count; i++) {
+        const struct event_id set = entries[i].chunk;
+        uint64_t damaged = version_vector_get(&edit->damaged, set.actor);
+        if ((damaged != 0 && set.counter >= damaged) || !version_vector_covers(&edit->held, set)) {
+            due_list_put(edit->batch, DUE_CANCELLED, entries[i]);
+            timer_times_lower(&sweep->timers.floors, TIMER_LIST_CANCELLED, entries[i].time_ms);
+            atomic_store(&sweep->timers.is_at_rest, false);
+        }
+    }
+}
+
 // Takes some of the entries, and lowers *count to their number.
 static int take_entries(struct store *store, const struct due_entry *entries, size_t *count)
 {
@@ -195,6 +211,9 @@ static int take_entries(struct store *store, const struct due_entry *entries, si
     }
     if (result == 0) {
         result = sweep_edit_chunks(store, &targets);
+    }
+    if (result == 0 && store->sweep->timers.list == TIMER_LIST_CANCELLED) {
+        keep_unswept(store->sweep, entries, *count);
     }
     return result != 0 ? result : sweep_edit_write(store);
 }

@@ -461,6 +461,56 @@ START_TEST(a_cancelled_timer_stays_until_all_members_hold_its_cancel)
 }
 END_TEST
 
+START_TEST(a_cancelled_timer_in_a_damaged_chunk_goes_after_the_repair)
+{
+    uint8_t bytes[EVENT_ID_KEY_LENGTH] = {0};
+    const struct bytes key = bytes_of(bytes, sizeof bytes);
+    struct buffer copy = {0};
+    setup(1);
+    erase_timers("/none");
+    add_cancel(add_set("/a", MINUTE_MS));
+    add_cancel(add_set("/a", MINUTE_MS));
+    commit_records(1);
+    sweep_all();
+    event_id_encode_key(timers[0].place.id, bytes);
+    ck_assert_int_eq(disk_get(world.log.log, LOG_CHUNKS, key, &copy), 0);
+    ck_assert_int_eq(
+        disk_medium_flip(world.log.log_medium, LOG_CHUNKS, key, 8 * CHUNK_HEADER_LENGTH), 0);
+    let_all_hold_the_log();
+    sweep_all();
+    sweep_all();
+    ck_assert(has_event(timers[0].place.id) && !has_event(timers[1].place.id));
+    struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
+    ck_assert_int_eq(fixture_submit(&world.log, &repair), 0);
+    sweep_all();
+    ck_assert(!has_event(timers[0].place.id));
+    ck_assert_uint_eq(count_keys("due/v"), 0);
+    ck_assert(!store_step_sweep(world.log.store, sweep_ms + MINUTE_MS));
+    buffer_deinit(&copy);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(a_cancelled_timer_goes_if_it_arrives_after_its_cancel)
+{
+    setup(1);
+    erase_timers("/none");
+    const struct timer_place place = {MINUTE_MS, {world.clock + 100, SERIES_ACTOR_MIN + 1}};
+    add_note((struct timer_note){TIMER_CANCEL, place, bytes_of_text("/a")});
+    commit_records(1);
+    let_all_hold_the_log();
+    sweep_all();
+    world.head = (struct chunk_header){.actor = place.id.actor};
+    world.clock = place.id.counter - 2;
+    ck_assert_int_eq(timer_place_compare(add_set("/a", MINUTE_MS)->place, place), 0);
+    commit_records(1);
+    sweep_all();
+    ck_assert(!has_event(place.id));
+    ck_assert_uint_eq(count_keys("due/v"), 0);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(records_after_a_seal_count_neither_for_readers_nor_for_the_sweep)
 {
     setup(1);
@@ -625,6 +675,8 @@ int main(void)
     suite_add(suite, waiting_timers_give_the_sweep_no_work);
     suite_add(suite, notes_stay_until_all_members_hold_a_later_position);
     suite_add(suite, a_cancelled_timer_stays_until_all_members_hold_its_cancel);
+    suite_add(suite, a_cancelled_timer_in_a_damaged_chunk_goes_after_the_repair);
+    suite_add(suite, a_cancelled_timer_goes_if_it_arrives_after_its_cancel);
     suite_add(suite, records_after_a_seal_count_neither_for_readers_nor_for_the_sweep);
     suite_add(suite, a_damaged_timer_fails_the_read_until_it_is_repaired);
     suite_add(suite, a_list_cuts_large_data_and_refuses_a_foreign_start);
