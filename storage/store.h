@@ -379,8 +379,8 @@ struct read *store_port_take_read(struct store_port *port);
 // above this counter of its actor. The block of that step may then have removed events.
 bool store_read_is_stale(const struct store_port *port, const struct read *read, uint64_t above);
 
-// Returns false if no erasure with a serial above `serial` takes an event of these namespaces. Does
-// not read the disk, so it may return true needlessly.
+// Returns false if no erasure with a serial above `serial` takes an event of these namespaces
+// (NULL means all). Does not read the disk, so it may return true needlessly.
 bool store_port_may_have_erased(struct store_port *port, const struct original_names *names,
                                 uint64_t serial);
 

@@ -84,7 +84,7 @@ void queries_close(struct session *session)
 static void query_launch(struct query *query)
 {
     if (query->read.kind != READ_ROWS) {
-        gone_view_pin(&query->read.view, query->as_of_serial);
+        query_pin_view(query);
     }
     session_launched(query->session);
     service_read(query->session->service, &query->read, READ_OF_QUERY);
@@ -196,7 +196,9 @@ static int last_advance(struct query *query)
         return outcome;
     }
     uint64_t count = newest_slices_count(&query->last.gathered);
-    if (count >= query->last.events_max || !query_has_met_removal(query)) {
+    if (query_is_outdated(query)) {
+        count = 0; // the gathered events must not be sent
+    } else if (count >= query->last.events_max || !query_has_met_removal(query)) {
         return outcome;
     }
     if (query->restarts++ == RESTARTS_MAX || (count > 0 && query->waits_count >= WAITS_MAX)) {

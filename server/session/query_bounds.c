@@ -45,10 +45,45 @@ bool query_has_met_removal(const struct query *query)
             store_port_may_be_gone(port, query->filter, &none, store_port_served(port), &serial));
 }
 
+// Whether `weir rm` may have taken events of the query after this serial.
+static bool may_have_erased(const struct query *query, uint64_t serial)
+{
+    struct store_port *port = query->session->service->port;
+    const struct version_vector none = {0};
+    return store_port_may_have_erased(port, NULL, serial) &&
+           store_port_may_be_withdrawn(port, query->filter, &none, store_port_vector(port),
+                                       &serial);
+}
+
+void query_pin_view(struct query *query)
+{
+    uint64_t newest = store_port_gone_serial(query->session->service->port);
+    if (query->as_of_serial > 0 && query->as_of_serial < newest &&
+        may_have_erased(query, query->as_of_serial)) {
+        query->as_of_serial = newest;
+    }
+    gone_view_pin(&query->read.view, query->as_of_serial);
+}
+
+bool query_is_outdated(const struct query *query)
+{
+    struct store_port *port = query->session->service->port;
+    const struct version_vector none = {0};
+    uint64_t serial = query->gone_serial;
+    if (query->trim_serial == 0 || serial == store_port_gone_serial(port)) {
+        return false;
+    }
+    if (!event_id_is_none(find_held_back_trim(query))) {
+        return may_have_erased(query, serial);
+    }
+    return store_port_may_be_gone(port, query->filter, &none, store_port_served(port), &serial);
+}
+
 int query_prepare_again(struct query *query)
 {
+    bool keeps_view = query->trim_serial > 0 && !query_is_outdated(query);
     int err = query_prepare(query);
-    query->as_of_serial = query->trim_serial > 0 ? query->trim_serial : query->gone_serial;
+    query->as_of_serial = keeps_view ? query->trim_serial : query->gone_serial;
     query->gone_serial = query->as_of_serial;
     query->trim_serial = 0;
     return err;
@@ -80,6 +115,10 @@ struct event_id query_find_awaited(struct query *query)
     }
     if (query->read.kind == READ_ROWS) {
         return newest_of_rows(&query->read);
+    }
+    if (query->kind == REQUEST_NEIGHBOR &&
+        (query->read.result != STORE_NOT_FOUND || query->read.neighbor.direction < 0)) {
+        return awaited; // it would not begin again, so its result would only get older
     }
     awaited = find_held_back_trim(query);
     if (!event_id_is_none(awaited)) {

@@ -48,6 +48,13 @@ int query_prepare(struct query *query) MUST_CHECK;
 // slot with newer events, which lie outside the query's bounds, so the query begins again.
 bool query_has_met_removal(const struct query *query);
 
+// Whether removals that came while the query waited for a held-back trim may have taken its events.
+// If a further trim is held back, only erasures count, because the query might never end otherwise.
+bool query_is_outdated(const struct query *query);
+
+// Pins the view of the next read at `as_of_serial`, which it first raises after an erasure.
+void query_pin_view(struct query *query);
+
 // By now the port has every removal that was acknowledged before the request. The query may
 // therefore ignore later ones, which would otherwise overtake it again.
 int query_prepare_again(struct query *query) MUST_CHECK;

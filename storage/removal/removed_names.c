@@ -45,7 +45,7 @@ bool store_port_may_have_erased(struct store_port *port, const struct original_n
         if (!is_overwritten && name->serial <= serial) {
             break;
         }
-        is_possible = is_overwritten || has_hash(names, name->hash);
+        is_possible = is_overwritten || !names || has_hash(names, name->hash);
     }
     pthread_rwlock_unlock(&gone->lock);
     return is_possible;

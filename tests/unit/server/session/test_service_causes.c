@@ -121,6 +121,42 @@ static void ask_last(const char *name)
     client_submit(&client, &request);
 }
 
+static void ask_neighbor(enum neighbor_kind which, const char *pattern)
+{
+    struct request request = {.kind = REQUEST_NEIGHBOR, .id = ID};
+    request.neighbor = (struct request_neighbor){
+        .which = which, .event = {counter_of(1), values_actor}, .entries_count = 1};
+    request.neighbor.entries[0].text = bytes_of_text(pattern);
+    client_submit(&client, &request);
+}
+
+// Asks for the newest value of /a, and checks that the query waits.
+static void await_value(enum request_kind kind)
+{
+    struct request request = {.kind = kind, .id = ID};
+    if (kind == REQUEST_NEIGHBOR) {
+        ask_neighbor(NEIGHBOR_FIRST, "/a");
+    } else if (kind == REQUEST_PAGE) {
+        request.page = (struct request_page){
+            .name = bytes_of_text("/a"), .first = 2, .events_max = 1, .is_forward = true};
+        client_submit(&client, &request);
+    } else {
+        request.last = (struct request_last){.entries_count = 1, .events_max = 1};
+        request.last.entries[0] = (struct filter_entry){bytes_of_text("/a"), true};
+        client_submit(&client, &request);
+    }
+    client_run(&client);
+    ck_assert_ptr_null(client_answer(&client, ID));
+}
+
+static void erase_values(void)
+{
+    struct removal removal = {.names = {bytes_of_text("/a"), true}, .is_erasure = true};
+    ck_assert_int_eq(position_add(&removal.position, values_actor, 1, values.last), 0);
+    (void)fixture_remove(&fixture.log, &removal);
+    removal_deinit(&removal);
+}
+
 static struct stream *replay(enum end_kind end_kind)
 {
     struct request request = subscribe_request(ID + 1, "/a");
@@ -173,6 +209,55 @@ START_TEST(a_value_that_becomes_visible_during_a_query_is_found)
     ask_last("/a");
     supply_cause(2);
     expect_only(&answer()->events, counter_of(2));
+    end();
+}
+END_TEST
+
+START_TEST(a_neighbor_that_is_found_does_not_wait)
+{
+    begin(BY_TRIM);
+    ask_neighbor(_i == 0 ? NEIGHBOR_FIRST : NEIGHBOR_PREVIOUS, "/**");
+    expect_only(&answer()->events, 10);
+    end();
+}
+END_TEST
+
+static const enum request_kind WAITING_KINDS[] = {REQUEST_LAST, REQUEST_NEIGHBOR, REQUEST_PAGE};
+
+START_TEST(a_query_omits_a_value_that_was_erased_while_it_waited)
+{
+    begin(BY_TRIM);
+    await_value(WAITING_KINDS[_i]);
+    erase_values();
+    supply_cause(2);
+    ck_assert_uint_eq(answer()->code, WAITING_KINDS[_i] == REQUEST_NEIGHBOR ? WIRE_NOT_FOUND : 0);
+    ck_assert_uint_eq(answer()->events.count, 0);
+    end();
+}
+END_TEST
+
+START_TEST(a_query_omits_a_value_that_a_policy_removed_while_it_waited)
+{
+    begin(BY_POLICY);
+    await_value(WAITING_KINDS[_i]);
+    (void)fixture_remove_held(&fixture.log, "/a*");
+    supply_cause(2);
+    ck_assert_uint_eq(answer()->code, WAITING_KINDS[_i] == REQUEST_NEIGHBOR ? WIRE_NOT_FOUND : 0);
+    ck_assert_uint_eq(answer()->events.count, 0);
+    end();
+}
+END_TEST
+
+START_TEST(an_erasure_counts_although_the_next_value_is_held_back)
+{
+    begin(BY_TRIM);
+    await_value(WAITING_KINDS[_i]);
+    erase_values();
+    store_value(3);
+    supply_cause(2);
+    client_run(&client);
+    supply_cause(3);
+    expect_only(&answer()->events, counter_of(3));
     end();
 }
 END_TEST
@@ -284,6 +369,10 @@ int main(void)
                    WRITERS_COUNT);
     suite_add_loop(suite, reads_of_other_namespaces_do_not_wait, 0, WRITERS_COUNT);
     suite_add_loop(suite, a_value_that_becomes_visible_during_a_query_is_found, 0, WRITERS_COUNT);
+    suite_add_loop(suite, a_neighbor_that_is_found_does_not_wait, 0, 2);
+    suite_add_loop(suite, a_query_omits_a_value_that_was_erased_while_it_waited, 0, 3);
+    suite_add_loop(suite, a_query_omits_a_value_that_a_policy_removed_while_it_waited, 0, 2);
+    suite_add_loop(suite, an_erasure_counts_although_the_next_value_is_held_back, 0, 2);
     suite_add_loop(suite, a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited, 0,
                    WRITERS_COUNT);
     suite_add_loop(suite, a_query_does_not_chase_values_that_are_always_held_back, 0,
