@@ -178,15 +178,29 @@ static int take_cancelled(struct store *store, const struct due_entry *entries, 
     return rows_close(store, &rows, result);
 }
 
+static bool is_target(const struct sweep_targets *targets, struct event_id id)
+{
+    for (size_t i = 0; i < targets->count; i++) {
+        if (event_id_compare(targets->items[i].id, id) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Lists a cancelled SET again if its chunk is damaged or has not arrived, for the next pass. The
 // edit knows only the first damaged chunk of each strand, so the later entries stay too.
-static void keep_unswept(struct sweep *sweep, const struct due_entry *entries, size_t count)
+// An entry without a valid CANCEL does not stay, because its SET may never arrive.
+static void keep_unswept(struct sweep *sweep, const struct due_entry *entries, size_t count,
+                         const struct sweep_targets *targets)
 {
     struct sweep_edit *edit = &sweep->edit;
     for (size_t i = 0; i < count; i++) {
         const struct event_id set = entries[i].chunk;
         uint64_t damaged = version_vector_get(&edit->damaged, set.actor);
-        if ((damaged != 0 && set.counter >= damaged) || !version_vector_covers(&edit->held, set)) {
+        bool is_unswept =
+            (damaged != 0 && set.counter >= damaged) || !version_vector_covers(&edit->held, set);
+        if (is_unswept && is_target(targets, set)) {
             due_list_put(edit->batch, DUE_CANCELLED, entries[i]);
             timer_times_lower(&sweep->timers.floors, TIMER_LIST_CANCELLED, entries[i].time_ms);
             atomic_store(&sweep->timers.is_at_rest, false);
@@ -213,7 +227,7 @@ static int take_entries(struct store *store, const struct due_entry *entries, si
         result = sweep_edit_chunks(store, &targets);
     }
     if (result == 0 && store->sweep->timers.list == TIMER_LIST_CANCELLED) {
-        keep_unswept(store->sweep, entries, *count);
+        keep_unswept(store->sweep, entries, *count, &targets);
     }
     return result != 0 ? result : sweep_edit_write(store);
 }

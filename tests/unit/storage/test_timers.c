@@ -511,6 +511,24 @@ START_TEST(a_cancelled_timer_goes_if_it_arrives_after_its_cancel)
 }
 END_TEST
 
+START_TEST(a_sealed_cancel_does_not_wait_for_its_timer)
+{
+    setup(1);
+    erase_timers("/none");
+    add_set("/a", MINUTE_MS);
+    commit_records(1);
+    const uint64_t seal = world.clock;
+    const struct timer_place place = {MINUTE_MS, {seal, SERIES_ACTOR_MIN + 1}};
+    add_note((struct timer_note){TIMER_CANCEL, place, bytes_of_text("/a")});
+    commit_records(1);
+    ck_assert_int_eq(store_hide_tail(world.log.store, SERIES_ACTOR_MIN, seal), 0);
+    let_all_hold_the_log();
+    sweep_all();
+    ck_assert_uint_eq(count_keys("due/v"), 0);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(records_after_a_seal_count_neither_for_readers_nor_for_the_sweep)
 {
     setup(1);
@@ -677,6 +695,7 @@ int main(void)
     suite_add(suite, a_cancelled_timer_stays_until_all_members_hold_its_cancel);
     suite_add(suite, a_cancelled_timer_in_a_damaged_chunk_goes_after_the_repair);
     suite_add(suite, a_cancelled_timer_goes_if_it_arrives_after_its_cancel);
+    suite_add(suite, a_sealed_cancel_does_not_wait_for_its_timer);
     suite_add(suite, records_after_a_seal_count_neither_for_readers_nor_for_the_sweep);
     suite_add(suite, a_damaged_timer_fails_the_read_until_it_is_repaired);
     suite_add(suite, a_list_cuts_large_data_and_refuses_a_foreign_start);
