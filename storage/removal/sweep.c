@@ -63,6 +63,9 @@ static void take_request(struct sweep *sweep)
         sweep->has_new_request = false;
         sweep->round.is_retry_wanted = true;
         sweep->job.is_resting = false;
+        if (!sweep->timers.is_passing) {
+            sweep->timers.damage = TIMERS_SOUND;
+        }
     }
     pthread_mutex_unlock(&sweep->lock);
 }

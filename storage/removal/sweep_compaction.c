@@ -227,6 +227,22 @@ static int look_at_old_files(struct store *store)
     return SWEEP_IDLE;
 }
 
+// While a damaged chunk of timers delays the erasure, a job for space takes the bytes of the sound
+// chunks. That job fulfils no request, and the ledger still needs the erasure after it.
+static int step_erasure(struct store *store)
+{
+    struct sweep_timers *timers = &store->sweep->timers;
+    if (!sweep_timers_delay_erasure(store)) {
+        return job_begin(store, SWEEP_FOR_ERASURE);
+    }
+    if (timers->damage == TIMERS_DAMAGE_REPORTED && !store->sweep->job.is_leaving &&
+        timers->compacted_erasures != timers->passing_erasures) {
+        timers->compacted_erasures = timers->passing_erasures;
+        return job_begin(store, SWEEP_FOR_SPACE);
+    }
+    return sweep_timers_step_for_erasure(store);
+}
+
 int sweep_step_compaction(struct store *store)
 {
     struct sweep *sweep = store->sweep;
@@ -242,8 +258,7 @@ int sweep_step_compaction(struct store *store)
         return SWEEP_IDLE;
     }
     if (is_erasure_due(sweep)) {
-        int result = sweep_timers_delay_erasure(store) ? sweep_timers_step_for_erasure(store)
-                                                       : job_begin(store, SWEEP_FOR_ERASURE);
+        int result = step_erasure(store);
         if (result != SWEEP_IDLE) {
             return result;
         }

@@ -639,17 +639,13 @@ static int settle_members(struct store *store, size_t *end_out, uint64_t *gaps_f
 static void note_blocked(struct store *store, const struct pending_removal *pending)
 {
     struct sweep_round *round = &store->sweep->round;
-    struct reason reason;
     if (round->blocked_first == 0 || pending->serial < round->blocked_first) {
         round->blocked_first = pending->serial;
     }
     if (pending->serial > round->blocked_last) {
         round->blocked_last = pending->serial;
     }
-    reason_set(&reason, ERR_CORRUPT,
-               "a damaged chunk may still hold removed events (see weir status). They are erased "
-               "once it is repaired from another member, or given up with weir cluster lost");
-    sweep_report_failure(store, ERR_CORRUPT, &reason);
+    sweep_report_damage(store);
 }
 
 static int group_settle(struct store *store)

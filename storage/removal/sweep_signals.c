@@ -255,6 +255,15 @@ void sweep_report_failure(struct store *store, int error, const struct reason *r
     wake_ports(store);
 }
 
+void sweep_report_damage(struct store *store)
+{
+    struct reason reason;
+    reason_set(&reason, ERR_CORRUPT,
+               "a damaged chunk may still hold removed events (see weir status). They are erased "
+               "once it is repaired from another member, or given up with weir cluster lost");
+    sweep_report_failure(store, ERR_CORRUPT, &reason);
+}
+
 // --- Failing and waking --------------------------------------------------------------------------
 
 void sweep_fail_store(struct store *store, int error)

@@ -209,6 +209,9 @@ struct sweep_checkpoints {
     uint64_t removals_dropped;  // as superseded, since the start
 };
 
+// Whether the running or the last pass has met a damaged chunk that may hold fired SETs.
+enum timers_damage { TIMERS_SOUND, TIMERS_DAMAGE_MET, TIMERS_DAMAGE_REPORTED };
+
 // The passes over the lists of timer_lists.h.
 struct sweep_timers {
     atomic_bool has_any;
@@ -225,11 +228,14 @@ struct sweep_timers {
     struct timer_place position;
     uint64_t ordinal; // of the rows that gave the bounds
 
-    // An erasure is complete only after a pass that began after it was swept.
+    // An erasure is complete only after a pass that began after it was swept, and met no damage.
     uint64_t erasures;
     uint64_t passing_erasures; // that count at the beginning of the running pass
     uint64_t passed_erasures;
     struct version_vector erased; // includes their events; a pass needs the rows up to here
+    enum timers_damage damage;
+    unsigned repairs;            // sweep.repairs at the beginning of the pass
+    uint64_t compacted_erasures; // passing_erasures at the last job that ran despite damage
 };
 
 // No event of a namespace below this number needs a stub for its number, or ends such a stub.
@@ -296,6 +302,7 @@ struct sweep {
 // Publish the outcome of an erasure, and wake the ports.
 void sweep_report_erased(struct store *store);
 void sweep_report_failure(struct store *store, int error, const struct reason *reason);
+void sweep_report_damage(struct store *store);
 
 // Ends the store's commits after a write or flush with an unknown outcome.
 void sweep_fail_store(struct store *store, int error);
@@ -390,7 +397,7 @@ int sweep_step_timers(struct store *store) MUST_CHECK;
 int sweep_timers_note_erasure(struct sweep_timers *timers,
                               const struct version_vector *held) MUST_CHECK;
 bool sweep_timers_delay_erasure(struct store *store);
-// 0, SWEEP_AGAIN, SWEEP_IDLE while the index lags, ERR_*.
+// 0, SWEEP_AGAIN, SWEEP_IDLE while the index lags or a damaged chunk awaits its repair, ERR_*.
 int sweep_timers_step_for_erasure(struct store *store) MUST_CHECK;
 
 // --- sweep_ledger.c ---

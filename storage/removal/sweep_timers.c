@@ -134,10 +134,12 @@ static int take_chunk(struct store *store, struct due_entry entry, struct sweep_
     struct due_entry next = {UINT64_MAX, entry.chunk};
     struct chunk_place place;
     int result = sweep_edit_look_up(store, entry.chunk, &place);
+    bool is_published = version_vector_covers(&edit->held, entry.chunk);
     if (result == 0 && !place.record.is_empty && !place.record.is_hollow) {
-        result = version_vector_covers(&edit->held, entry.chunk)
-                     ? judge_chunk(store, &place, targets, &next.time_ms)
-                     : ERR_CORRUPT;
+        result = is_published ? judge_chunk(store, &place, targets, &next.time_ms) : ERR_CORRUPT;
+    }
+    if (result == ERR_CORRUPT && is_published && sweep_note_damage(&edit->damaged, entry.chunk)) {
+        return ERR_MEMORY;
     }
     if (result == ERR_CORRUPT) {
         next = entry;
@@ -229,6 +231,9 @@ static int take_entries(struct store *store, const struct due_entry *entries, si
     if (result == 0 && store->sweep->timers.list == TIMER_LIST_CANCELLED) {
         keep_unswept(store->sweep, entries, *count, &targets);
     }
+    if (store->sweep->timers.list == TIMER_LIST_SETS && store->sweep->edit.damaged.count > 0) {
+        store->sweep->timers.damage = TIMERS_DAMAGE_MET;
+    }
     return result != 0 ? result : sweep_edit_write(store);
 }
 
@@ -247,7 +252,9 @@ static void go_to_list(struct sweep *sweep, enum timer_list list)
         timers->taken = (struct due_entry){.time_ms = timers->floors.of[list]};
         timers->floors.of[list] = UINT64_MAX;
     } else {
-        timers->passed_erasures = timers->passing_erasures;
+        if (timers->damage == TIMERS_SOUND) {
+            timers->passed_erasures = timers->passing_erasures;
+        }
         timers->next_pass_ms = sweep->now_ms + PASS_EVERY_MS;
     }
 }
@@ -348,6 +355,8 @@ static int pass_begin(struct store *store)
     }
     if (result == 0) {
         timers->passing_erasures = timers->erasures;
+        timers->damage = TIMERS_SOUND;
+        timers->repairs = atomic_load(&sweep->repairs);
         go_to_list(sweep, 0);
     }
     return result;
@@ -382,10 +391,23 @@ bool sweep_timers_delay_erasure(struct store *store)
     return store_has_timers(store) && timers->passed_erasures != timers->erasures;
 }
 
+// After damage, another pass begins with a repair, a new request, or at its usual time.
 // An erasure does not wait for a backup, which fetches another round after it has met holes.
 int sweep_timers_step_for_erasure(struct store *store)
 {
-    int result = store->sweep->timers.is_passing ? pass_step(store) : pass_begin(store);
+    struct sweep *sweep = store->sweep;
+    struct sweep_timers *timers = &sweep->timers;
+    if (!timers->is_passing && timers->repairs == atomic_load(&sweep->repairs)) {
+        if (timers->damage == TIMERS_DAMAGE_MET) {
+            timers->damage = TIMERS_DAMAGE_REPORTED;
+            sweep_report_damage(store);
+            return 0;
+        }
+        if (timers->damage == TIMERS_DAMAGE_REPORTED && sweep->now_ms < timers->next_pass_ms) {
+            return SWEEP_IDLE;
+        }
+    }
+    int result = timers->is_passing ? pass_step(store) : pass_begin(store);
     if (result == SWEEP_IDLE && indexer_is_broken(store)) {
         struct reason reason;
         reason_set(&reason, ERR_IO,

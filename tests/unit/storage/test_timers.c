@@ -1,6 +1,7 @@
 // The calendar and the sweep of timers, beside a model. The test plays the leader.
 #include "proto/base/limits.h"
 #include "storage/index/index.h"
+#include "storage/indexer/indexer.h"
 #include "storage/store_state.h"
 #include "storage/timers_query.h"
 #include "tests/unit/check_main.h"
@@ -287,6 +288,17 @@ static bool has_event(struct event_id id)
     return !place.record.is_empty && !(place.record.gone >> (id.counter - place.first) & 1);
 }
 
+// Damages the chunk that begins with this id, and appends its sound bytes to `copy`.
+static void damage_chunk(struct event_id first, struct buffer *copy)
+{
+    uint8_t bytes[EVENT_ID_KEY_LENGTH] = {0};
+    const struct bytes key = bytes_of(bytes, sizeof bytes);
+    event_id_encode_key(first, bytes);
+    ck_assert_int_eq(disk_get(world.log.log, LOG_CHUNKS, key, copy), 0);
+    ck_assert_int_eq(
+        disk_medium_flip(world.log.log_medium, LOG_CHUNKS, key, 8 * CHUNK_HEADER_LENGTH), 0);
+}
+
 // --- Tests ---------------------------------------------------------------------------------------
 
 static void commit_random_records(uint64_t now_ms)
@@ -463,8 +475,6 @@ END_TEST
 
 START_TEST(a_cancelled_timer_in_a_damaged_chunk_goes_after_the_repair)
 {
-    uint8_t bytes[EVENT_ID_KEY_LENGTH] = {0};
-    const struct bytes key = bytes_of(bytes, sizeof bytes);
     struct buffer copy = {0};
     setup(1);
     erase_timers("/none");
@@ -472,10 +482,7 @@ START_TEST(a_cancelled_timer_in_a_damaged_chunk_goes_after_the_repair)
     add_cancel(add_set("/a", MINUTE_MS));
     commit_records(1);
     sweep_all();
-    event_id_encode_key(timers[0].place.id, bytes);
-    ck_assert_int_eq(disk_get(world.log.log, LOG_CHUNKS, key, &copy), 0);
-    ck_assert_int_eq(
-        disk_medium_flip(world.log.log_medium, LOG_CHUNKS, key, 8 * CHUNK_HEADER_LENGTH), 0);
+    damage_chunk(timers[0].place.id, &copy);
     let_all_hold_the_log();
     sweep_all();
     sweep_all();
@@ -558,8 +565,6 @@ END_TEST
 
 START_TEST(a_damaged_timer_fails_the_read_until_it_is_repaired)
 {
-    uint8_t bytes[EVENT_ID_KEY_LENGTH] = {0};
-    const struct bytes key = bytes_of(bytes, sizeof bytes);
     struct buffer copy = {0};
     setup(1);
     for (uint64_t due_ms = 1; due_ms <= 3; due_ms++) {
@@ -567,10 +572,7 @@ START_TEST(a_damaged_timer_fails_the_read_until_it_is_repaired)
         commit_records(1);
     }
     expect_list(NULL);
-    event_id_encode_key(timers[1].place.id, bytes);
-    ck_assert_int_eq(disk_get(world.log.log, LOG_CHUNKS, key, &copy), 0);
-    ck_assert_int_eq(
-        disk_medium_flip(world.log.log_medium, LOG_CHUNKS, key, 8 * CHUNK_HEADER_LENGTH), 0);
+    damage_chunk(timers[1].place.id, &copy);
     struct timers_query query = {.until_ms = 3, .rows_max = 10, .bytes_max = MIB};
     ck_assert_int_eq(ask(&query, NULL), ERR_CORRUPT);
     ck_assert_uint_eq(world.rebuilds, 0);
@@ -663,6 +665,111 @@ START_TEST(a_backup_delays_the_sweep_but_not_an_erasure)
 }
 END_TEST
 
+static uint64_t request_erasure(void)
+{
+    return store_request_erasure(world.log.store, store_port_gone_serial(world.log.port));
+}
+
+// The clock stands still, so no periodic retry helps.
+static int erasure_result_at_rest(uint64_t ticket)
+{
+    struct reason reason;
+    indexer_ask_for_flush(world.log.store); // a running indexer flushes within a second
+    fixture_index(&world.log);
+    for (unsigned steps = 0; store_step_sweep(world.log.store, sweep_ms); steps++) {
+        ck_assert_uint_lt(steps, 1000);
+    }
+    return store_erasure_result(world.log.store, ticket, &reason);
+}
+
+// The search for a single id does not pass the older chunks.
+static void erase_newest_id(const char *name)
+{
+    struct removal removal = {.names = {.text = bytes_of_text(name), .is_exact = true},
+                              .is_erasure = true};
+    const uint16_t actor = world.head.actor;
+    const uint64_t last = version_vector_get(store_port_vector(world.log.port), actor);
+    ck_assert_int_eq(position_add(&removal.position, actor, last, last), 0);
+    fixture_remove(&world.log, &removal);
+    removal_deinit(&removal);
+}
+
+// Lets an erasure without a request become due.
+static void sweep_after_erasure_delay(void)
+{
+    sweep_all();
+    sweep_ms += 10 * MINUTE_MS;
+    sweep_all();
+}
+
+enum timer_fate { FATE_FIRED, FATE_CANCELLED, FATE_WAITING, FATES_COUNT };
+
+// Erases two timers. The first is in a damaged chunk.
+static void erase_damaged_timer(enum timer_fate fate, struct buffer *copy)
+{
+    setup(1);
+    add_set("/a", 1);
+    add_set("/a", 2);
+    commit_records(1);
+    if (fate == FATE_FIRED) {
+        commit_position(timers[1].place);
+    } else if (fate == FATE_CANCELLED) {
+        add_cancel(&timers[0]);
+        commit_records(1);
+        let_all_hold_the_log();
+    }
+    fixture_index(&world.log);
+    damage_chunk(timers[0].place.id, copy);
+    if (fate == FATE_FIRED) {
+        erase_newest_id("/a"); // stands for the fired event
+    } else {
+        erase_timers("/a");
+    }
+}
+
+START_TEST(an_erasure_reports_a_damaged_timer_until_it_is_repaired_or_lost)
+{
+    struct buffer copy = {0};
+    erase_damaged_timer(_i % FATES_COUNT, &copy);
+    ck_assert_int_eq(erasure_result_at_rest(request_erasure()), ERR_CORRUPT);
+    const uint64_t ticket = request_erasure();
+    ck_assert_int_eq(erasure_result_at_rest(ticket), ERR_CORRUPT);
+    sweep_after_erasure_delay();
+    ck_assert(has_event(timers[0].place.id) && !has_event(timers[1].place.id));
+    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
+    ck_assert_int_eq(erasure_result_at_rest(ticket), ERR_CORRUPT);
+    const struct event_id id = timers[0].place.id;
+    struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
+    struct append loss = {
+        .kind = APPEND_HOLLOW, .actor = id.actor, .first = id.counter, .last = id.counter};
+    ck_assert_int_eq(fixture_submit(&world.log, _i < FATES_COUNT ? &repair : &loss), 0);
+    ck_assert_int_eq(erasure_result_at_rest(ticket), 0);
+    ck_assert(_i >= FATES_COUNT || !has_event(id));
+    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
+    buffer_deinit(&copy);
+    world_deinit(&world);
+}
+END_TEST
+
+START_TEST(an_erasure_that_met_a_damaged_timer_goes_on_after_a_restart)
+{
+    struct buffer copy = {0};
+    erase_damaged_timer(FATE_FIRED, &copy);
+    sweep_after_erasure_delay();
+    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
+    fixture_close(&world.log);
+    world_open(&world);
+    sweep_all();
+    struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
+    ck_assert_int_eq(fixture_submit(&world.log, &repair), 0);
+    sweep_all();
+    ck_assert(!has_event(timers[0].place.id));
+    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
+    buffer_deinit(&copy);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(only_the_removal_of_their_exact_name_takes_timers)
 {
     const struct bytes target = bytes_of_text("/a");
@@ -701,6 +808,9 @@ int main(void)
     suite_add(suite, a_list_cuts_large_data_and_refuses_a_foreign_start);
     suite_add(suite, a_key_counts_in_the_target_and_outlasts_a_cancel_as_a_stub);
     suite_add(suite, a_backup_delays_the_sweep_but_not_an_erasure);
+    suite_add_loop(suite, an_erasure_reports_a_damaged_timer_until_it_is_repaired_or_lost, 0,
+                   2 * FATES_COUNT);
+    suite_add(suite, an_erasure_that_met_a_damaged_timer_goes_on_after_a_restart);
     suite_add(suite, only_the_removal_of_their_exact_name_takes_timers);
     return check_main(suite);
 }
