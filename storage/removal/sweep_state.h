@@ -209,7 +209,7 @@ struct sweep_checkpoints {
     uint64_t removals_dropped;  // as superseded, since the start
 };
 
-// Whether the running or the last pass has met a damaged chunk that may hold fired SETs.
+// Whether the running or the last pass has met damage that may hide a fired SET.
 enum timers_damage { TIMERS_SOUND, TIMERS_DAMAGE_MET, TIMERS_DAMAGE_REPORTED };
 
 // The passes over the lists of timer_lists.h.

@@ -322,6 +322,23 @@ static int find_bounds(struct sweep_timers *timers, struct row_reader *reader,
     return 0;
 }
 
+// A damaged chunk that the index has passed over may hold the newest FIRED. Call this after the
+// rows are open. 0, SWEEP_IDLE while the index catches up with a repair, ERR_MEMORY.
+static int find_unindexed(struct store *store, enum timers_damage *damage_out)
+{
+    struct buffer passed = {0};
+    struct damaged_chunk chunk;
+    uint64_t changes;
+    int err = damage_unindexed(&store->damage, &passed, &changes);
+    *damage_out = TIMERS_SOUND;
+    for (size_t at = 0; err == 0 && at < passed.length; at += sizeof chunk) {
+        memcpy(&chunk, passed.data + at, sizeof chunk);
+        *damage_out = chunk.actor >= SERIES_ACTOR_MIN ? TIMERS_DAMAGE_MET : *damage_out;
+    }
+    buffer_deinit(&passed);
+    return *damage_out != TIMERS_SOUND && damage_mended(&store->damage, &chunk) ? SWEEP_IDLE : err;
+}
+
 // 0, SWEEP_IDLE if the rows lack events that were erased, ERR_MEMORY.
 static int pass_begin(struct store *store)
 {
@@ -330,6 +347,8 @@ static int pass_begin(struct store *store)
     struct version_vector held = {0};
     struct version_vector held_by_all = {0};
     struct sweep_rows rows;
+    const unsigned repairs = atomic_load(&sweep->repairs);
+    enum timers_damage damage = TIMERS_SOUND;
     bool is_final = false;
     atomic_store(&timers->is_at_rest, true); // first, so that no commit's news is overwritten
     pthread_mutex_lock(&sweep->lock);
@@ -342,6 +361,9 @@ static int pass_begin(struct store *store)
     if (result == 0 && (result = passage_held(store, &held)) == 0) {
         result = rows_open(store, &rows);
         if (result == 0) {
+            result = find_unindexed(store, &damage);
+        }
+        if (result == 0) {
             result = includes_series(&rows.reader.watermark.vector, &timers->erased)
                          ? find_bounds(timers, &rows.reader, &held, &held_by_all, &is_final)
                          : SWEEP_IDLE;
@@ -350,13 +372,13 @@ static int pass_begin(struct store *store)
     }
     version_vector_deinit(&held);
     version_vector_deinit(&held_by_all);
-    if (!is_final) {
+    if (!is_final || damage != TIMERS_SOUND) {
         atomic_store(&timers->is_at_rest, false);
     }
     if (result == 0) {
         timers->passing_erasures = timers->erasures;
-        timers->damage = TIMERS_SOUND;
-        timers->repairs = atomic_load(&sweep->repairs);
+        timers->damage = damage;
+        timers->repairs = repairs;
         go_to_list(sweep, 0);
     }
     return result;

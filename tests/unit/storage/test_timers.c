@@ -770,6 +770,36 @@ START_TEST(an_erasure_that_met_a_damaged_timer_goes_on_after_a_restart)
 }
 END_TEST
 
+START_TEST(an_erasure_reports_a_damaged_position_that_the_index_lacks)
+{
+    struct buffer copy = {0};
+    setup(1);
+    add_set("/a", 1);
+    commit_records(1);
+    const struct event_id fired = next_id();
+    commit_position(timers[0].place);
+    add_set("/a", MINUTE_MS);
+    commit_records(1);
+    damage_chunk(fired, &copy);
+    fixture_close(&world.log);
+    disk_medium_free(world.log.index_medium);
+    world.log.index_medium = disk_medium_new();
+    disk_medium_set_free(world.log.index_medium, UINT64_MAX);
+    world_open(&world);
+    store_port_refresh(world.log.port);
+    erase_newest_id("/a");
+    const uint64_t ticket = request_erasure();
+    ck_assert_int_eq(erasure_result_at_rest(ticket), ERR_CORRUPT);
+    struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
+    ck_assert_int_eq(fixture_submit(&world.log, &repair), 0);
+    ck_assert(!store_step_sweep(world.log.store, sweep_ms)); // it waits for the index
+    ck_assert_int_eq(erasure_result_at_rest(ticket), 0);
+    ck_assert(!has_event(timers[0].place.id));
+    buffer_deinit(&copy);
+    world_deinit(&world);
+}
+END_TEST
+
 START_TEST(only_the_removal_of_their_exact_name_takes_timers)
 {
     const struct bytes target = bytes_of_text("/a");
@@ -811,6 +841,7 @@ int main(void)
     suite_add_loop(suite, an_erasure_reports_a_damaged_timer_until_it_is_repaired_or_lost, 0,
                    2 * FATES_COUNT);
     suite_add(suite, an_erasure_that_met_a_damaged_timer_goes_on_after_a_restart);
+    suite_add(suite, an_erasure_reports_a_damaged_position_that_the_index_lacks);
     suite_add(suite, only_the_removal_of_their_exact_name_takes_timers);
     return check_main(suite);
 }
