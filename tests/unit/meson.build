@@ -240,12 +240,22 @@ unit_tests += {
       'rows',
       'stamp',
       'sweep',
-      'timers',
       'ttl_list',
     ],
     'sources': files(
       'storage/log_fixture.c',
       'storage/rows_fixture.c',
+      'storage/disk/disk_fixture.c',
+    ),
+  },
+  'storage/timers': {
+    'folder': 'storage',
+    'dependencies': [storage],
+    'names': ['timers', 'timers_erasure'],
+    'sources': files(
+      'storage/log_fixture.c',
+      'storage/rows_fixture.c',
+      'storage/timers_fixture.c',
       'storage/disk/disk_fixture.c',
     ),
   },

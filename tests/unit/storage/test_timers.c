@@ -1,139 +1,10 @@
 // The calendar and the sweep of timers, beside a model. The test plays the leader.
 #include "proto/base/limits.h"
 #include "storage/index/index.h"
-#include "storage/indexer/indexer.h"
 #include "storage/store_state.h"
 #include "storage/timers_query.h"
 #include "tests/unit/check_main.h"
-#include "tests/unit/storage/rows_fixture.h"
-
-#define MINUTE_MS ((uint64_t)60 * 1000)
-
-enum { TIMERS_MAX = 6000 };
-
-struct model_timer {
-    struct timer_place place;
-    char target[16];
-    bool is_cancelled;
-    bool is_erased;
-};
-
-static struct world world;
-static struct model_timer timers[TIMERS_MAX];
-static size_t timers_count;
-static struct timer_place position;
-static uint64_t sweep_ms;
-
-static void setup(uint64_t seed)
-{
-    world_init(&world, seed, DISK_KIND_MEMORY);
-    timers_count = 0;
-    position = (struct timer_place){0};
-    sweep_ms = 1;
-}
-
-// --- Writing -------------------------------------------------------------------------------------
-
-static struct event_id next_id(void)
-{
-    return (struct event_id){world.clock + 2 + world.events_count, world.head.actor};
-}
-
-static void commit_records(uint32_t chunk_events)
-{
-    world.head.flags = CHUNK_HAS_SYSTEM;
-    commit_slot(&world, chunk_events);
-    world.head.flags = 0;
-}
-
-static struct model_timer *add_set_with(const char *target, uint64_t due_ms, struct bytes data,
-                                        const struct event_origin *origin)
-{
-    ck_assert_uint_lt(timers_count, TIMERS_MAX);
-    struct model_timer *timer = &timers[timers_count++];
-    *timer = (struct model_timer){.place = {due_ms, next_id()}};
-    snprintf(timer->target, sizeof timer->target, "%s", target);
-    const struct event event = {.name = bytes_of_text(target), .data = data};
-    ck_assert_int_eq(timer_set_append(&world.events, &event, due_ms, false, origin), 0);
-    world.events_count++;
-    return timer;
-}
-
-// Its data is its counter.
-static struct model_timer *add_set(const char *target, uint64_t due_ms)
-{
-    const uint64_t counter = next_id().counter;
-    return add_set_with(target, due_ms, bytes_of(&counter, sizeof counter), NULL);
-}
-
-static void add_note(struct timer_note note)
-{
-    ck_assert_int_eq(timer_note_append(&world.events, &note), 0);
-    world.events_count++;
-}
-
-static void add_cancel(struct model_timer *timer)
-{
-    timer->is_cancelled = true;
-    add_note((struct timer_note){TIMER_CANCEL, timer->place, bytes_of_text(timer->target)});
-}
-
-static void commit_position(struct timer_place place)
-{
-    position = place;
-    add_note((struct timer_note){.kind = TIMER_FIRED, .place = place});
-    commit_records(1);
-}
-
-static void erase_name(const char *name)
-{
-    struct removal removal = {.names = {.text = bytes_of_text(name), .is_exact = true},
-                              .is_erasure = true};
-    ck_assert_int_eq(position_cover(&removal.position, store_port_vector(world.log.port)), 0);
-    fixture_remove(&world.log, &removal);
-    removal_deinit(&removal);
-}
-
-static void erase_timers(const char *target)
-{
-    char name[64];
-    snprintf(name, sizeof name, TIMER_PREFIX "%s", target);
-    erase_name(name);
-    for (size_t i = 0; i < timers_count; i++) {
-        timers[i].is_erased |= strcmp(timers[i].target, target) == 0;
-    }
-}
-
-static void sweep_all(void)
-{
-    sweep_ms += MINUTE_MS;
-    fixture_index(&world.log);
-    for (unsigned steps = 0; store_step_sweep(world.log.store, sweep_ms); steps++) {
-        ck_assert_uint_lt(steps, 100000);
-    }
-}
-
-static void let_all_hold_the_log(void)
-{
-    ck_assert_int_eq(store_set_held_by_all(world.log.store, store_port_vector(world.log.port)), 0);
-}
-
-static void restart(bool loses_index)
-{
-    fixture_abandon(&world.log);
-    struct disk_medium *log = world.log.log_medium;
-    disk_medium_crash(log, draw(&world, disk_medium_unsynced(log) + 1));
-    if (loses_index) {
-        disk_medium_free(world.log.index_medium);
-        world.log.index_medium = disk_medium_new();
-        disk_medium_set_free(world.log.index_medium, UINT64_MAX);
-    } else {
-        struct disk_medium *index = world.log.index_medium;
-        disk_medium_crash(index, draw(&world, disk_medium_unsynced(index) + 1));
-    }
-    world_open(&world);
-    store_port_refresh(world.log.port);
-}
+#include "tests/unit/storage/timers_fixture.h"
 
 // --- Reading -------------------------------------------------------------------------------------
 
@@ -159,7 +30,7 @@ static void query_deinit(struct timers_query *query)
 static bool is_waiting(const struct model_timer *timer)
 {
     return !timer->is_cancelled && !timer->is_erased &&
-           timer_place_compare(timer->place, position) > 0;
+           timer_place_compare(timer->place, fired_position) > 0;
 }
 
 // The first waiting timer above `after` whose target matches, or NULL.
@@ -206,7 +77,7 @@ static void expect_list(const char *pattern)
         ck_assert(query.has_more == (query.from.length > 0));
     } while (query.has_more);
     ck_assert_ptr_null(model_next(last, filter));
-    ck_assert_int_eq(timer_place_compare(query.position, position), 0);
+    ck_assert_int_eq(timer_place_compare(query.position, fired_position), 0);
     filter_unref(filter);
     query_deinit(&query);
 }
@@ -231,7 +102,7 @@ static void expect_timer(const struct model_timer *timer)
     ck_assert(lookup.is_found == (query.rows.length > 0));
     ck_assert(is_waiting(timer) == (lookup.is_found && !lookup.is_cancelled));
     ck_assert(!lookup.is_found || lookup.row.time_ms == timer->place.due_ms);
-    if (timer_place_compare(timer->place, position) > 0) {
+    if (timer_place_compare(timer->place, fired_position) > 0) {
         ck_assert(timer->is_cancelled == lookup.is_cancelled);
     }
     ck_assert(!look_up_timer(timer->place.id, "/other").is_found);
@@ -245,26 +116,19 @@ static void fire_until(uint64_t until_ms)
                                  .rows_max = 1 + draw(&world, 100),
                                  .bytes_max = 1 + draw(&world, 4000)};
     do {
-        struct timer_place last = position;
+        struct timer_place last = fired_position;
         ck_assert_int_eq(ask(&query, NULL), 0);
         expect_rows(&query, NULL, &last);
         ck_assert_uint_le(query.passed.due_ms, until_ms);
         const struct model_timer *next = model_next(last, NULL);
         ck_assert(!next || (timer_place_compare(next->place, query.passed) > 0 &&
                             query.next_due_ms <= next->place.due_ms));
-        if (timer_place_compare(query.passed, position) > 0) {
+        if (timer_place_compare(query.passed, fired_position) > 0) {
             commit_position(query.passed);
         }
     } while (query.has_more);
     ck_assert_uint_gt(query.next_due_ms, until_ms);
     query_deinit(&query);
-}
-
-static struct store_status status_now(void)
-{
-    struct store_status status;
-    store_status(world.log.store, &status);
-    return status;
 }
 
 static int count_key(void *count, struct bytes key, struct bytes value)
@@ -279,24 +143,6 @@ static uint64_t count_keys(const char *prefix)
     ck_assert_int_eq(store_visit_meta(world.log.store, bytes_of_text(prefix), count_key, &count),
                      0);
     return count;
-}
-
-static bool has_event(struct event_id id)
-{
-    struct chunk_place place;
-    ck_assert_int_eq(strand_place_of(world.log.store, id.actor, id.counter, &place), 0);
-    return !place.record.is_empty && !(place.record.gone >> (id.counter - place.first) & 1);
-}
-
-// Damages the chunk that begins with this id, and appends its sound bytes to `copy`.
-static void damage_chunk(struct event_id first, struct buffer *copy)
-{
-    uint8_t bytes[EVENT_ID_KEY_LENGTH] = {0};
-    const struct bytes key = bytes_of(bytes, sizeof bytes);
-    event_id_encode_key(first, bytes);
-    ck_assert_int_eq(disk_get(world.log.log, LOG_CHUNKS, key, copy), 0);
-    ck_assert_int_eq(
-        disk_medium_flip(world.log.log_medium, LOG_CHUNKS, key, 8 * CHUNK_HEADER_LENGTH), 0);
 }
 
 // --- Tests ---------------------------------------------------------------------------------------
@@ -550,7 +396,7 @@ START_TEST(records_after_a_seal_count_neither_for_readers_nor_for_the_sweep)
     ck_assert_int_eq(store_hide_tail(world.log.store, SERIES_ACTOR_MIN, seal), 0);
     timers[1].is_cancelled = false;
     timers_count = 2;
-    position = (struct timer_place){0};
+    fired_position = (struct timer_place){0};
     sweep_all();
     expect_list(NULL);
     ck_assert(!look_up_timer(hidden, "/a").is_found);
@@ -637,169 +483,6 @@ START_TEST(a_key_counts_in_the_target_and_outlasts_a_cancel_as_a_stub)
 }
 END_TEST
 
-START_TEST(a_backup_delays_the_sweep_but_not_an_erasure)
-{
-    struct reason reason;
-    setup(1);
-    erase_timers("/none");
-    sweep_all();
-    add_set("/a", 1);
-    commit_records(1);
-    store_hold_stubs(world.log.store);
-    commit_position(timers[0].place);
-    sweep_all();
-    ck_assert(has_event(timers[0].place.id));
-    add_set("/a", 2);
-    commit_position(timers[1].place);
-    erase_name("/a"); // stands for the fired events
-    uint64_t ticket =
-        store_request_erasure(world.log.store, store_port_gone_serial(world.log.port));
-    while (store_step_sweep(world.log.store, sweep_ms)) {
-    }
-    ck_assert_int_eq(store_erasure_result(world.log.store, ticket, &reason), STORE_ERASING);
-    sweep_all();
-    ck_assert_int_eq(store_erasure_result(world.log.store, ticket, &reason), 0);
-    ck_assert(!has_event(timers[0].place.id) && !has_event(timers[1].place.id));
-    store_release_stubs(world.log.store);
-    world_deinit(&world);
-}
-END_TEST
-
-static uint64_t request_erasure(void)
-{
-    return store_request_erasure(world.log.store, store_port_gone_serial(world.log.port));
-}
-
-// The clock stands still, so no periodic retry helps.
-static int erasure_result_at_rest(uint64_t ticket)
-{
-    struct reason reason;
-    indexer_ask_for_flush(world.log.store); // a running indexer flushes within a second
-    fixture_index(&world.log);
-    for (unsigned steps = 0; store_step_sweep(world.log.store, sweep_ms); steps++) {
-        ck_assert_uint_lt(steps, 1000);
-    }
-    return store_erasure_result(world.log.store, ticket, &reason);
-}
-
-// The search for a single id does not pass the older chunks.
-static void erase_newest_id(const char *name)
-{
-    struct removal removal = {.names = {.text = bytes_of_text(name), .is_exact = true},
-                              .is_erasure = true};
-    const uint16_t actor = world.head.actor;
-    const uint64_t last = version_vector_get(store_port_vector(world.log.port), actor);
-    ck_assert_int_eq(position_add(&removal.position, actor, last, last), 0);
-    fixture_remove(&world.log, &removal);
-    removal_deinit(&removal);
-}
-
-// Lets an erasure without a request become due.
-static void sweep_after_erasure_delay(void)
-{
-    sweep_all();
-    sweep_ms += 10 * MINUTE_MS;
-    sweep_all();
-}
-
-enum timer_fate { FATE_FIRED, FATE_CANCELLED, FATE_WAITING, FATES_COUNT };
-
-// Erases two timers. The first is in a damaged chunk.
-static void erase_damaged_timer(enum timer_fate fate, struct buffer *copy)
-{
-    setup(1);
-    add_set("/a", 1);
-    add_set("/a", 2);
-    commit_records(1);
-    if (fate == FATE_FIRED) {
-        commit_position(timers[1].place);
-    } else if (fate == FATE_CANCELLED) {
-        add_cancel(&timers[0]);
-        commit_records(1);
-        let_all_hold_the_log();
-    }
-    fixture_index(&world.log);
-    damage_chunk(timers[0].place.id, copy);
-    if (fate == FATE_FIRED) {
-        erase_newest_id("/a"); // stands for the fired event
-    } else {
-        erase_timers("/a");
-    }
-}
-
-START_TEST(an_erasure_reports_a_damaged_timer_until_it_is_repaired_or_lost)
-{
-    struct buffer copy = {0};
-    erase_damaged_timer(_i % FATES_COUNT, &copy);
-    ck_assert_int_eq(erasure_result_at_rest(request_erasure()), ERR_CORRUPT);
-    const uint64_t ticket = request_erasure();
-    ck_assert_int_eq(erasure_result_at_rest(ticket), ERR_CORRUPT);
-    sweep_after_erasure_delay();
-    ck_assert(has_event(timers[0].place.id) && !has_event(timers[1].place.id));
-    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
-    ck_assert_int_eq(erasure_result_at_rest(ticket), ERR_CORRUPT);
-    const struct event_id id = timers[0].place.id;
-    struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
-    struct append loss = {
-        .kind = APPEND_HOLLOW, .actor = id.actor, .first = id.counter, .last = id.counter};
-    ck_assert_int_eq(fixture_submit(&world.log, _i < FATES_COUNT ? &repair : &loss), 0);
-    ck_assert_int_eq(erasure_result_at_rest(ticket), 0);
-    ck_assert(_i >= FATES_COUNT || !has_event(id));
-    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
-    buffer_deinit(&copy);
-    world_deinit(&world);
-}
-END_TEST
-
-START_TEST(an_erasure_that_met_a_damaged_timer_goes_on_after_a_restart)
-{
-    struct buffer copy = {0};
-    erase_damaged_timer(FATE_FIRED, &copy);
-    sweep_after_erasure_delay();
-    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
-    fixture_close(&world.log);
-    world_open(&world);
-    sweep_all();
-    struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
-    ck_assert_int_eq(fixture_submit(&world.log, &repair), 0);
-    sweep_all();
-    ck_assert(!has_event(timers[0].place.id));
-    ck_assert_uint_eq(status_now().uncompacted_bytes, 0);
-    buffer_deinit(&copy);
-    world_deinit(&world);
-}
-END_TEST
-
-START_TEST(an_erasure_reports_a_damaged_position_that_the_index_lacks)
-{
-    struct buffer copy = {0};
-    setup(1);
-    add_set("/a", 1);
-    commit_records(1);
-    const struct event_id fired = next_id();
-    commit_position(timers[0].place);
-    add_set("/a", MINUTE_MS);
-    commit_records(1);
-    damage_chunk(fired, &copy);
-    fixture_close(&world.log);
-    disk_medium_free(world.log.index_medium);
-    world.log.index_medium = disk_medium_new();
-    disk_medium_set_free(world.log.index_medium, UINT64_MAX);
-    world_open(&world);
-    store_port_refresh(world.log.port);
-    erase_newest_id("/a");
-    const uint64_t ticket = request_erasure();
-    ck_assert_int_eq(erasure_result_at_rest(ticket), ERR_CORRUPT);
-    struct append repair = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
-    ck_assert_int_eq(fixture_submit(&world.log, &repair), 0);
-    ck_assert(!store_step_sweep(world.log.store, sweep_ms)); // it waits for the index
-    ck_assert_int_eq(erasure_result_at_rest(ticket), 0);
-    ck_assert(!has_event(timers[0].place.id));
-    buffer_deinit(&copy);
-    world_deinit(&world);
-}
-END_TEST
-
 START_TEST(only_the_removal_of_their_exact_name_takes_timers)
 {
     const struct bytes target = bytes_of_text("/a");
@@ -837,11 +520,6 @@ int main(void)
     suite_add(suite, a_damaged_timer_fails_the_read_until_it_is_repaired);
     suite_add(suite, a_list_cuts_large_data_and_refuses_a_foreign_start);
     suite_add(suite, a_key_counts_in_the_target_and_outlasts_a_cancel_as_a_stub);
-    suite_add(suite, a_backup_delays_the_sweep_but_not_an_erasure);
-    suite_add_loop(suite, an_erasure_reports_a_damaged_timer_until_it_is_repaired_or_lost, 0,
-                   2 * FATES_COUNT);
-    suite_add(suite, an_erasure_that_met_a_damaged_timer_goes_on_after_a_restart);
-    suite_add(suite, an_erasure_reports_a_damaged_position_that_the_index_lacks);
     suite_add(suite, only_the_removal_of_their_exact_name_takes_timers);
     return check_main(suite);
 }
