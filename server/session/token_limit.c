@@ -22,9 +22,11 @@ bool token_limit_wants_place(const struct session *session)
     if (!token || token->connections_max == 0) {
         return false;
     }
-    struct client_row row;
-    (void)token_usage_read(token->usage, 0, &row);
-    return row.connections > token->connections_max;
+    const struct token_place *place = session->place;
+    if (place->admission == TOKEN_BORROWS && token->connections_max >= place->admitted_max) {
+        return false; // loops that admit requests at the same moment can exceed the limit briefly
+    }
+    return token_usage_exceeds(token->usage, place->admission, token->connections_max);
 }
 
 bool token_limit_take_place(struct session *session)

@@ -7,7 +7,9 @@
 
 struct token_usage {
     atomic_uint references;
-    atomic_uint connections;
+    atomic_uint holders;
+    atomic_uint borrowers;
+    atomic_uint loops_count; // set before `loops`
     atomic_uint_fast64_t refused;
     _Atomic(struct token_traffic *) loops; // NULL until the first connection
 };
@@ -35,22 +37,71 @@ void token_usage_unref(struct token_usage *usage)
     }
 }
 
-bool token_usage_connect(struct token_usage *usage, uint32_t connections_max)
+// Counts the connections that are not idle. Other loops may change the result at any moment.
+static int64_t count_active(const struct token_usage *usage)
 {
-    unsigned count = atomic_load(&usage->connections);
-    while (connections_max == 0 || count < connections_max) {
-        if (atomic_compare_exchange_weak(&usage->connections, &count, count + 1)) {
+    const struct token_traffic *loops = atomic_load(&usage->loops);
+    int64_t count = (int64_t)atomic_load(&usage->holders) + atomic_load(&usage->borrowers);
+    for (uint32_t i = 0; loops && i < atomic_load(&usage->loops_count); i++) {
+        count -= (int64_t)counter_read(&loops[i].idle);
+    }
+    return count;
+}
+
+static bool is_filled_by_borrowers(const struct token_usage *usage, uint32_t connections_max)
+{
+    return connections_max > 0 && atomic_load(&usage->borrowers) > 0 &&
+           count_active(usage) >= connections_max;
+}
+
+static bool increment_below(atomic_uint *counter, uint32_t max)
+{
+    unsigned count = atomic_load(counter);
+    while (max == 0 || count < max) {
+        if (atomic_compare_exchange_weak(counter, &count, count + 1)) {
             return true;
         }
     }
-    atomic_fetch_add(&usage->refused, 1);
     return false;
 }
 
-void token_usage_disconnect(struct token_usage *usage)
+enum token_admission token_usage_connect(struct token_usage *usage, uint32_t connections_max)
 {
-    unsigned count = atomic_fetch_sub(&usage->connections, 1);
+    if (!is_filled_by_borrowers(usage, connections_max) &&
+        increment_below(&usage->holders, connections_max)) {
+        return TOKEN_HOLDS;
+    }
+    if (count_active(usage) < connections_max &&
+        increment_below(&usage->borrowers, connections_max)) {
+        return TOKEN_BORROWS;
+    }
+    atomic_fetch_add(&usage->refused, 1);
+    return TOKEN_REFUSED;
+}
+
+void token_usage_disconnect(struct token_usage *usage, enum token_admission admission)
+{
+    assert(admission != TOKEN_REFUSED);
+    unsigned count =
+        atomic_fetch_sub(admission == TOKEN_HOLDS ? &usage->holders : &usage->borrowers, 1);
     assert(count > 0);
+}
+
+bool token_usage_resume(struct token_usage *usage, uint32_t connections_max)
+{
+    if (is_filled_by_borrowers(usage, connections_max)) {
+        atomic_fetch_add(&usage->refused, 1);
+        return false;
+    }
+    return true;
+}
+
+bool token_usage_exceeds(const struct token_usage *usage, enum token_admission admission,
+                         uint32_t connections_max)
+{
+    assert(connections_max > 0);
+    return admission == TOKEN_BORROWS ? count_active(usage) > connections_max
+                                      : atomic_load(&usage->holders) > connections_max;
 }
 
 struct token_traffic *token_usage_traffic(struct token_usage *usage, uint32_t loop,
@@ -65,6 +116,7 @@ struct token_traffic *token_usage_traffic(struct token_usage *usage, uint32_t lo
     if (!fresh) {
         return NULL;
     }
+    atomic_store(&usage->loops_count, loops_count);
     if (atomic_compare_exchange_strong(&usage->loops, &loops, fresh)) {
         return &fresh[loop];
     }
@@ -75,7 +127,7 @@ struct token_traffic *token_usage_traffic(struct token_usage *usage, uint32_t lo
 bool token_usage_read(const struct token_usage *usage, uint32_t loops_count, struct client_row *row)
 {
     const struct token_traffic *loops = atomic_load(&usage->loops);
-    row->connections = atomic_load(&usage->connections);
+    row->connections = (uint64_t)atomic_load(&usage->holders) + atomic_load(&usage->borrowers);
     row->refused = atomic_load(&usage->refused);
     row->received_bytes = 0;
     row->sent_bytes = 0;

@@ -6,11 +6,12 @@
 
 #include "proto/model/client_row.h"
 
-// The bytes of one token in one loop. Only that loop writes them.
+// The counts of one token in one loop. Only that loop writes them.
 struct token_traffic {
     atomic_uint_fast64_t received_bytes;
     atomic_uint_fast64_t sent_bytes;
-    uint8_t padding[48]; // two loops never write to one cache line
+    atomic_uint_fast64_t idle; // HTTP connections between requests
+    uint8_t padding[40];       // two loops never write to one cache line
 };
 
 struct token_usage;
@@ -19,10 +20,21 @@ struct token_usage *token_usage_new(void); // NULL: no memory
 struct token_usage *token_usage_ref(struct token_usage *usage);
 void token_usage_unref(struct token_usage *usage); // NULL is fine
 
-// Counts a connection, or a refusal if there are `connections_max` already (0: no limit). Returns
-// whether the connection was counted.
-bool token_usage_connect(struct token_usage *usage, uint32_t connections_max);
-void token_usage_disconnect(struct token_usage *usage);
+// A token has `connections_max` places (0: no limit). When all are held, a new connection borrows
+// the place of an idle HTTP connection, or a client's pool could lock its own requests out. The
+// lender stays open, because closing it could cut off a request that is on its way.
+enum token_admission { TOKEN_REFUSED, TOKEN_HOLDS, TOKEN_BORROWS };
+
+// Counts a connection or a refusal.
+enum token_admission token_usage_connect(struct token_usage *usage, uint32_t connections_max);
+void token_usage_disconnect(struct token_usage *usage, enum token_admission admission);
+
+// Whether an idle connection may begin a request. Counts a refusal if borrowers leave it no place.
+bool token_usage_resume(struct token_usage *usage, uint32_t connections_max);
+
+// Whether the connections that were admitted in this way must become fewer.
+bool token_usage_exceeds(const struct token_usage *usage, enum token_admission admission,
+                         uint32_t connections_max);
 
 // Returns the counters of a loop, which live as long as the usage. NULL: no memory.
 struct token_traffic *token_usage_traffic(struct token_usage *usage, uint32_t loop,

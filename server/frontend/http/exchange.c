@@ -117,4 +117,5 @@ void http_finish(struct http *http)
         }
     }
     http->is_over = !http->keeps_alive || http->failure != 0;
+    token_place_set_idle(&http->frontend.place, true);
 }

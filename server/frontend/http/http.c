@@ -210,6 +210,12 @@ static bool is_scrape(const struct http *http, const struct http_request *reques
            !head->is_chunked && session_may_monitor(http->session);
 }
 
+// A borrowed place is for one request, so a token's idle connections stay within its limit.
+static bool may_keep_alive(const struct http *http, const struct http_head *head)
+{
+    return head->keeps_alive && http->frontend.place.admission != TOKEN_BORROWS;
+}
+
 // Refuses a request that has passed the gate, if the node or its token has no place for it.
 static int claim_http_places(struct http *http, const struct http_request *request)
 {
@@ -226,6 +232,8 @@ static int claim_http_places(struct http *http, const struct http_request *reque
         http_answer_error(http, WIRE_BUSY, bytes_of_text(why.text));
         return HTTP_ANSWERED;
     }
+    token_place_set_idle(&http->frontend.place, false);
+    http->keeps_alive &= may_keep_alive(http, &request->head);
     return 0;
 }
 
@@ -304,7 +312,7 @@ static int ask_route(struct http *http, struct http_request *request)
     static const struct http_route barrier = {.ask = ask_barrier, .take = take_barrier};
     struct bytes path = request->target.raw_path;
     char verbs[HTTP_VERBS_SIZE];
-    http->keeps_alive = request->head.keeps_alive;
+    http->keeps_alive = may_keep_alive(http, &request->head);
     http->route = http_route_find(request->head.verb, path, &request->rest);
     if (http->route == NULL && !http_route_verbs(path, verbs)) {
         return http_answer_problem(

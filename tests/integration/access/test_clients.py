@@ -237,13 +237,53 @@ def a_limit_refuses_further_connections_of_its_token_only(folder: str) -> None:
         connection.expect_alive()
 
 
+def idle_connections(node: Server, token: str, count: int) -> list[socket.socket]:
+    kept = [node.connect() for _ in range(count)]
+    expect_equal([ask_kept(connection, token) for connection in kept], [201] * count)
+    return kept
+
+
+@test
+def idle_http_connections_keep_no_request_out_and_do_not_pile_up(folder: str) -> None:
+    server = Server(folder, "--io-threads", "3")
+    shop = add_token(server, "shop", *ALL)
+    kept = idle_connections(server, shop, 2)
+    server.weir("access", "change", "shop", "--connections", "2")
+    for line, status in [("POST /events/a", 201), ("GET /events/a?linearizable", 200)] * 5:
+        with server.connect() as connection:
+            connection.sendall(request(line, header(shop), body=b"y" if status == 201 else b""))
+            answer = read_to_end(connection)
+        expect_equal(int(answer.split()[1]), status, line)
+        expect(b"connection: close" in answer.lower(), "the end is not announced", answer)
+        wait_connections(server, {"shop": 2, NONE: 1})
+    expect_equal([ask_kept(connection, shop) for connection in kept], [201, 201])
+    expect_equal(server.weir("consume", "--output", "raw").lines, list("xxyyyyyxx"))
+    expect_equal(clients(server)["shop"]["refused"], 0)
+
+
+@test
+def borrowed_places_count_against_the_limit(folder: str) -> None:
+    server = Server(folder, "--io-threads", "3")
+    shop = add_token(server, "shop", *ALL, "--connections", "2")
+    kept = idle_connections(server, shop, 2)
+    tails = open_tails(server, 1, header(shop))
+    expect_equal([ask_kept(connection, shop) for connection in kept], [201, 201])
+    tails += open_tails(server, 1, header(shop))
+    expect(b"maximum of 2" in refusal(server, "GET /status", shop), "a third request")
+    for connection in kept:
+        connection.sendall(request("GET /status", header(shop)))
+        expect_equal([status for status, _ in answers_in(read_to_end(connection))], [503])
+    wait_connections(server, {"shop": 2, NONE: 1})
+    expect(b"maximum of 2" in refusal(server, "GET /status", shop), "the lenders' places")
+    server.weir("access", "change", "shop", "--connections", "1")
+    wait_connections(server, {"shop": 1, NONE: 1})
+
+
 @test
 def a_lowered_limit_ends_only_the_excess(folder: str) -> None:
     server = Server(folder, "--io-threads", "3")
     shop = add_token(server, "shop", *ALL)
-    kept = [server.connect() for _ in range(30)]
-    for connection in kept:
-        expect_equal(ask_kept(connection, shop), 201)
+    kept = idle_connections(server, shop, 30)
     server.weir("access", "change", "shop", "--connections", "10")
     wait_connections(server, {"shop": 10, NONE: 1})
     ended = select.select(kept, [], [], 0)[0]
