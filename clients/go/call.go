@@ -217,6 +217,9 @@ func (c *call) attempt(
 			defer own.release()
 			break
 		}
+		if err == errNoPlace && len(c.failures) > 0 {
+			return nil, c.unavailable()
+		}
 		if err == errNoPlace {
 			return nil, fmt.Errorf("%w (%s: %w)", ErrUnavailable, n.url, err)
 		}

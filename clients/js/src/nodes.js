@@ -110,6 +110,8 @@ function unknownOutcome({ remedy, key, onlyTrims }, error) {
 /** The attempts of one call. */
 export class Retries {
   count = 0;
+  /** @type {Unavailable | undefined} The error of the last attempt. */
+  failure;
   /** @type {Set<string>} The URLs that last had an invalid certificate or another cluster. */
   hopeless = new Set();
   /** Whether it calls a token function that has failed again. */
@@ -162,6 +164,7 @@ export class Retries {
     if (!(error instanceof Unavailable)) {
       throw error;
     }
+    this.failure = error;
     this.nodes.leave(url);
     // Concurrent calls move the current node too, so this call may meet one node repeatedly.
     if (isBadCertificate(error.cause) || error.type === "wrong_cluster") {
@@ -236,6 +239,11 @@ export class Nodes {
     nodes.credentials = this.credentials;
     nodes.pools = this.pools;
     return nodes;
+  }
+
+  /** @param {AbortSignal} [signal] */
+  newRetries(signal) {
+    return new Retries(this, this.timeout, signal);
   }
 
   /** @param {string} subject @param {string} cause */
@@ -429,8 +437,8 @@ export class Nodes {
         if (ms <= 0 || retries.signal?.aborted) {
           release();
           retries.signal?.throwIfAborted();
-          throw new Unavailable(`${url}: all ${pool.size} connections were busy; make fewer ` +
-            "calls at once, or raise maxConnections");
+          throw retries.failure ?? new Unavailable(`${url}: all ${pool.size} connections were ` +
+            "busy; make fewer calls at once, or raise maxConnections");
         }
         await pool.wait(ticket, ms, retries.signal);
         isCurrent = this.choose() === url;

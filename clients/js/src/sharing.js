@@ -2,7 +2,7 @@
 // one attempt. A produce that finds none free waits, and the next free lane takes all that wait.
 //
 // A shared request gets one attempt. If it has certainly stored nothing, its callers go on singly,
-// so each gets its own outcome.
+// so each gets its own outcome. But if the node was busy, they pause and share again.
 
 import { bytesOfText } from "./bytes.js";
 import { Unavailable, UnknownOutcome, WeirError } from "./errors.js";
@@ -14,13 +14,15 @@ const COUNTER_DIGITS = 20;
 
 /** @typedef {import("./nodes.js").Call} Call */
 /** @typedef {{status: number, json: any}} Answer */
+/** @typedef {Answer | {busy: unknown, url: string} | undefined} Outcome Undefined: go on singly. */
 
 /**
  * @typedef {object} Waiter
  * @property {string} namespace
  * @property {Uint8Array} line Its JSON, with the namespace.
  * @property {number} deadline
- * @property {(answer: Answer | undefined) => void} resolve Without an answer, it goes on singly.
+ * @property {unknown} [failure] The refusal of its last attempt.
+ * @property {(outcome: Outcome) => void} resolve
  * @property {(error: unknown) => void} reject
  * @property {() => void} [onLeave] Tells its request that it was cancelled.
  */
@@ -71,18 +73,27 @@ export class Sharing {
       const free = this.#occupy(url);
       return nodes.call(target, { ...call, onFailure: free }).finally(free);
     }
-    const deadline = performance.now() + nodes.timeout;
+    const retries = nodes.newRetries(call.signal), { deadline } = retries;
     const named = bytesOfText(`{"namespace":${JSON.stringify(namespace)},${line.slice(1)}`);
-    const answer = await this.#wait({ namespace, line: named, deadline }, call);
-    return answer ?? nodes.call(target, { ...call, deadline });
+    while (true) {
+      const { failure } = retries;
+      const outcome = await this.#wait({ namespace, line: named, deadline, failure }, call);
+      if (!outcome || !("busy" in outcome)) {
+        return outcome ?? nodes.call(target, { ...call, deadline });
+      }
+      await retries.after(outcome.busy, outcome.url);
+      call.signal?.throwIfAborted();
+    }
   }
 
   /**
    * @param {Omit<Waiter, "resolve" | "reject">} event @param {Call} call
-   * @returns {Promise<Answer | undefined>}
+   * @returns {Promise<Outcome>}
    */
   #wait(event, { signal }) {
     let leave = () => {};
+    /** @type {ReturnType<typeof setTimeout> | undefined} */
+    let timer;
     return new Promise((resolve, reject) => {
       /** @type {Waiter} */
       const waiter = { ...event, resolve, reject };
@@ -93,9 +104,19 @@ export class Sharing {
         this.#dispatch();
       };
       signal?.addEventListener("abort", leave);
+      if (waiter.failure) { // it is older than the waiters before it, so #expire would be late
+        const ms = Math.max(waiter.deadline - performance.now(), 1);
+        timer = ms > 2e9 ? undefined : setTimeout(() => {
+          this.#giveUp(waiter);
+          this.#dispatch();
+        }, ms);
+      }
       this.#queue.add(waiter);
       this.#dispatch();
-    }).finally(() => signal?.removeEventListener("abort", leave));
+    }).finally(() => {
+      clearTimeout(timer);
+      signal?.removeEventListener("abort", leave);
+    });
   }
 
   /** @param {string} url */
@@ -144,11 +165,21 @@ export class Sharing {
       if (waiter.deadline > performance.now()) {
         break;
       }
-      this.#queue.delete(waiter);
-      waiter.reject(new Unavailable(`${this.#nodes.url}: earlier calls had no answer for ` +
-        `${this.#nodes.timeout} ms; check the node, or raise timeout or maxConnections`));
+      this.#giveUp(waiter);
     }
     this.#dispatch();
+  }
+
+  /**
+   * Fails the waiter, unless a request has taken it.
+   * @param {Waiter} waiter
+   */
+  #giveUp(waiter) {
+    if (this.#queue.delete(waiter)) {
+      const { url, timeout } = this.#nodes;
+      waiter.reject(waiter.failure ?? new Unavailable(`${url}: earlier calls had no answer for ` +
+        `${timeout} ms; check the node, or raise timeout or maxConnections`));
+    }
   }
 
   /** @param {string} url */
@@ -190,7 +221,7 @@ export class Sharing {
       const isRefused = error instanceof WeirError && !(error instanceof UnknownOutcome);
       for (const waiter of taken ?? this.#take(url)) {
         if (isRefused || !taken) {
-          waiter.resolve(undefined);
+          waiter.resolve(Object(error).type === "busy" ? { busy: error, url } : undefined);
         } else {
           waiter.reject(new UnknownOutcome(error.message, { ...error, cause: error }));
         }

@@ -337,9 +337,10 @@ class Attempts:
         while True:
             has_place = await node.pool.wait(ticket, max(0, min(self.silence, self._left())))
             if not has_place and (self._left() <= 0 or self._is_optional):
-                self._failures[node.url] = (
+                self._failures.setdefault(  # the node's own refusal is the better cause
+                    node.url,
                     f"all {node.pool.size} connections were busy: make fewer calls at once, or "
-                    "raise max_connections"
+                    "raise max_connections",
                 )
                 raise self._unavailable()
             if self._cluster.choose() is not node:

@@ -278,7 +278,8 @@ impl Attempts {
         }));
         let ended = |_| Failure::Broken("the runtime has ended".into());
         let outcome = (&mut task.0).await.map_err(ended)?;
-        let (index, result) = outcome.ok_or_else(|| Failure::Final(no_place()))?;
+        let cause = || if self.failures.is_empty() { no_place() } else { self.unavailable() };
+        let (index, result) = outcome.ok_or_else(|| Failure::Final(cause()))?;
         self.node = index;
         result
     }

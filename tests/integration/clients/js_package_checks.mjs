@@ -814,6 +814,30 @@ const checks = {
     assert.equal(new Set(ids.map(({ cursor }) => cursor)).size, 1);
   },
 
+  async a_busy_node_gets_shared_requests_again_and_its_refusal_is_named() {
+    console.warn = () => {};
+    const realFetch = fetch, problem = { type: "urn:weir:busy", detail: "it has its maximum" };
+    let refusals = 5; // the four lanes, and the first shared request
+    let open = 0, most = 0;
+    globalThis.fetch = async (target, init) => {
+      if (init.method !== "POST" || refusals-- <= 0) {
+        most = Math.max(most, ++open);
+        return realFetch(target, init).finally(() => open--);
+      }
+      const headers = { "Content-Type": "application/problem+json" };
+      return new Response(JSON.stringify(problem), { status: 503, headers });
+    };
+    const ids = await Promise.all(numbers(100).map((text) => weir.produce("/a", text)));
+    assert.ok(most <= 8, `${most} requests at once`); // the lanes, and the first four calls
+    assert.equal(new Set(ids.map(({ id }) => id)).size, 100);
+    assert.deepEqual((await texts(weir.consume("/a"))).sort(), numbers(100).sort());
+    refusals = Infinity;
+    const user = new Weir(url, { timeout: 3000, maxConnections: 2 });
+    const refusal = { name: "Unavailable", message: /has its maximum/ };
+    await Promise.all(numbers(100).map((text, index) =>
+      assert.rejects(user.produce("/b", text, index % 2 ? { key: true } : {}), refusal)));
+  },
+
   async a_full_pool_is_named_and_a_read_does_not_hold_it() {
     const nodes = new Nodes(url, { timeout: 50, maxConnections: 1 });
     nodes.pools[url].enter();

@@ -20,6 +20,7 @@ from harness.package_client import (
     texts,
     work,
 )
+from harness.raw_http import open_tails
 from harness.slow_proxy import SlowProxy
 from harness.weir_test import Server, deadline_in, expect, expect_equal, main, slow_test, wait_until
 
@@ -209,6 +210,32 @@ def check_pool(folder: str, package: str, count: int) -> None:
 @scenario
 def bounds_its_connections(folder: str, package: str) -> None:
     check_pool(folder, package, 200)
+
+
+@scenario
+def names_the_refusal_of_a_token_at_its_limit(folder: str, package: str) -> None:
+    node = Server(folder)
+    rights = ("--produce", "**", "--read", "**", "--connections", "1")
+    token = node.weir("access", "add", "shop", *rights).stdout.strip()
+    [tail] = open_tails(node, 1, f"Authorization: Bearer {token}")
+    client = Client(package, node, token=token, max_connections=1, timeout=2 * MOMENT)
+    callers = [[event | {"key": event["data"]}] for (event,) in callers_of(20, 1)]
+    start(client, callers)
+    for _, result in outcomes(client, callers):
+        expect_equal(result.get("error"), "Unavailable", f"the error of {result}")
+        expect("maximum of 1 connections" in str(result), "no cause", result)
+    tail.close()
+
+
+@scenario
+def gets_through_a_limit_below_its_pool(folder: str, package: str) -> None:
+    node = Server(folder)
+    token = node.weir("access", "add", "shop", "--produce", "**", "--connections", "4").stdout
+    client, callers = Client(package, node, token=token.strip()), callers_of(100, 1)
+    start(client, callers)
+    pairs = outcomes(client, callers)
+    expect_equal(failures(pairs), [], "failures")
+    expect_stored(node, pairs)
 
 
 @slow_test
