@@ -24,7 +24,8 @@ enum {
     FATAL_ANSWER_MS = 200,  // for producers to be told that the outcome is unknown
     DRAIN_MS_MAX = 1000,    // after the configured delay, for HTTP requests under way
     RESIGN_MS_MAX = 1500,   // for those requests and for the election of another leader
-    REPLICAS_MS_MAX = 1000, // then, for other nodes to store the last produces
+    REPLICAS_MS = 1000,     // then, for other nodes to store the last produces
+    REPLICAS_MS_MAX = 5000, // the same with a long cluster_timeout
     DRAIN_STEP_MS = 5,
     NEW_NODE_STEP_MS = 100, // only a new node can find that it must not start
 };
@@ -61,9 +62,11 @@ static void drain_requests(struct supervisor *supervisor)
 }
 
 // Once the links have ended, a produce that waits for replicas can only be answered as late.
-static void wait_for_replicas(struct cluster_view *view)
+static void wait_for_replicas(struct node *node)
 {
-    int64_t latest_ms = now_ms() + REPLICAS_MS_MAX;
+    struct cluster_view *view = &node->view;
+    int64_t wait_ms = node_timeout_ms(node, REPLICAS_MS);
+    int64_t latest_ms = now_ms() + (wait_ms < REPLICAS_MS_MAX ? wait_ms : REPLICAS_MS_MAX);
     atomic_store(&view->refuses_produces, true);
     while (atomic_load(&view->replica_produces) > 0 && now_ms() < latest_ms) {
         (void)poll(NULL, 0, DRAIN_STEP_MS);
@@ -78,7 +81,7 @@ void supervisor_stop(struct supervisor *supervisor, const char *cause)
     logger_write(supervisor->logger, LOG_INFO, "server", "%s: stopping", cause);
     lifecycle_stop(supervisor->lifecycle);
     drain_requests(supervisor);
-    wait_for_replicas(&supervisor->node->view);
+    wait_for_replicas(supervisor->node);
     net_shut_down(supervisor->net);
 }
 

@@ -109,7 +109,7 @@ def produce_waits_for_replicas_and_says_how_many(folder):
 
 @test
 def a_node_that_stops_waits_for_the_replicas_of_accepted_produces(folder: str) -> None:
-    with Cluster(folder, 3) as cluster:
+    with Cluster(folder, 3, "--cluster-timeout=10s") as cluster:
         for peer in (2, 3):  # so that some produces always wait
             cluster.proxy.rule(1, peer, delay=0.1)
         hosts = ",".join(f"127.0.0.1:{node.port}" for node in cluster.running())
