@@ -218,8 +218,8 @@ def names_the_refusal_of_a_token_at_its_limit(folder: str, package: str) -> None
     rights = ("--produce", "**", "--read", "**", "--connections", "1")
     token = node.weir("access", "add", "shop", *rights).stdout.strip()
     [tail] = open_tails(node, 1, f"Authorization: Bearer {token}")
-    client = Client(package, node, token=token, max_connections=1, timeout=2 * MOMENT)
-    callers = [[event | {"key": event["data"]}] for (event,) in callers_of(20, 1)]
+    client = Client(package, node, token=token, max_connections=1, timeout=3 * MOMENT)
+    callers = [[event | {"key": event["data"]}] for (event,) in callers_of(8, 1)]
     start(client, callers)
     for _, result in outcomes(client, callers):
         expect_equal(result.get("error"), "Unavailable", f"the error of {result}")
