@@ -27,6 +27,13 @@ enum {
     LONG_PAUSE_MS = 60 * 1000,
 };
 
+// For when a rival may be at work, which can change the record of --keep.
+static void compare_keep_soon(struct follower *follower)
+{
+    follower->keep_at = clock_now();
+    follower->keep_pause_ms = KEEP_PAUSE_MS;
+}
+
 static bool is_open(const struct backup_chain *chain)
 {
     return chain->head.generation != 0;
@@ -150,7 +157,7 @@ static int read_location(struct follower *follower, struct reason *reason)
     }
     backup_generations_deinit(&generations);
     follower->pruner.due_ms = 0;
-    follower->keep_at = clock_now();
+    compare_keep_soon(follower);
     follower->review_at = instant_add(clock_now(), duration_ms(REVIEW_MS));
     if (err) {
         close_chains(follower);
@@ -429,8 +436,7 @@ static int commit_object(struct follower *follower, struct backup_chain *chain,
     int outcome = backup_chain_commit(chain, mark, follower->log_bytes, &reason);
     if (outcome == BUCKET_EXISTS) {
         follower->ending = follower->plan->follows ? ENDING_RIVAL : ENDING_AGAIN;
-        follower->keep_at = clock_now(); // the rival may have changed the record
-        follower->keep_pause_ms = KEEP_PAUSE_MS;
+        compare_keep_soon(follower);
         return STATUS_FAILURE;
     }
     if (outcome != 0) {

@@ -77,8 +77,7 @@ def a_follower_says_that_another_run_has_shortened_its_time(folder: str) -> None
     expect_equal(keep_ms(path), 365 * DAY_MS)
 
 
-@test
-def a_follower_notices_a_time_that_is_recorded_long_after_its_point(folder: str) -> None:
+def notice_late_record(folder: str, meets_other_run: bool) -> None:
     """The record of the slow run is taken from another location."""
     node, path, other = Server(folder), os.path.join(folder, "backup"), os.path.join(folder, "b")
     for keep in ("365d", "1s"):
@@ -86,18 +85,30 @@ def a_follower_notices_a_time_that_is_recorded_long_after_its_point(folder: str)
     record = max(filter(str.isdigit, os.listdir(os.path.join(other, "keep"))))
     follower = follow(node, path, "--keep", "365d")
     follower.stderr.wait_line("following: ", LONG)
-    node.weir("backup", path)
 
     def count_lines(text: str) -> int:
         node.produce("/a", "1")
         return sum(text in line for line in follower.stderr.lines())
 
-    wait_until(lambda: count_lines("another weir backup adds"), "it meets the other run", LONG)
+    if meets_other_run:
+        node.weir("backup", path)
+        wait_until(lambda: count_lines("another weir backup adds"), "it meets the other run", LONG)
     before = count_lines("weir: point ")
     wait_until(lambda: count_lines("weir: point ") >= before + 2, "it goes on", LONG)
     os.rename(os.path.join(other, "keep", record), os.path.join(path, "keep", record))
     wait_until(lambda: count_lines("has shortened --keep"), "the warning", LONG)
     expect_equal(keep_ms(path), 365 * DAY_MS)
+
+
+@test
+def a_follower_notices_a_time_that_is_recorded_long_after_its_point(folder: str) -> None:
+    notice_late_record(folder, meets_other_run=True)
+
+
+@test
+def a_follower_notices_the_time_of_a_run_that_it_has_not_met(folder: str) -> None:
+    """That run has added its point before the follower's start, or has added the same bytes."""
+    notice_late_record(folder, meets_other_run=False)
 
 
 @test
