@@ -201,6 +201,13 @@ test(
   suite: 'simulation',
 )
 
+test(
+  'abandoned leave that a frozen node reads after the faults',
+  simulation,
+  args: ['--forgetting', '--seed', '29001374'],
+  suite: 'simulation',
+)
+
 # The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
 # then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.
 foreach part : ['1', '2']

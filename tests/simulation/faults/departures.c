@@ -6,6 +6,7 @@
 #include "tests/simulation/faults/departures.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
@@ -33,6 +34,7 @@ struct terminal {
     enum cluster_request_kind command;
     uint16_t retired_last; // the actor of the last repair by `retire`
     struct instant abandon_at;
+    unsigned unanswered; // commands, including the abandoned ones
 };
 
 struct departures {
@@ -71,6 +73,7 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     if (reply->id != COMMAND_ID) {
         return;
     }
+    terminal->unanswered--;
     bool is_done = reply->kind == REPLY_CLUSTER;
     world_trace(departures->world, is_done ? "done" : "not done", terminal->command,
                 machine->identity.actor, machine->index);
@@ -110,6 +113,7 @@ static void send_command(struct departures *departures, const struct machine *ma
         world_trace(departures->world, "order", command.which, command.actor, machine->index);
         plain_client_send(&terminal->client, &request);
         terminal->command = command.which;
+        terminal->unanswered++;
         terminal->abandon_at = world_after_ms(departures->world, PATIENCE_MS);
     }
 }
@@ -119,6 +123,18 @@ static bool is_terminal_busy(const struct departures *departures, const struct m
     const struct terminal *terminal = &departures->terminals[machine->index];
     return plain_client_is_connected(&terminal->client) &&
            !instant_reached(terminal->abandon_at, departures->world->schedule.now);
+}
+
+// A node also runs a command that the operator has abandoned. After a freeze or on a slow path it
+// reads the command late, and looks well until then.
+static bool may_have_unread_command(const struct departures *departures,
+                                    const struct machine *machine)
+{
+    struct world *world = departures->world;
+    const struct path *path = network_path(&world->network, machine->index, machine->index);
+    int64_t delayed_until_ns = MAX(machine->frozen_until.ns, path->slow_until.ns);
+    return departures->terminals[machine->index].unanswered > 0 &&
+           world->schedule.now.ns < delayed_until_ns + duration_ms(POLL_MS).ns;
 }
 
 // --- Careless commands ---------------------------------------------------------------------------
@@ -266,7 +282,7 @@ static const struct machine *find_unwell_machine(const struct departures *depart
         if (!replica || !replica_may_produce(replica, why) || find_fenced_member(replica, 0) != 0 ||
             rejoining_former_actor(replica) != 0 || replica->retiring.agreement.command != 0 ||
             membership_active_count(&replica->members) != world->machines_count ||
-            is_terminal_busy(departures, machine)) {
+            is_terminal_busy(departures, machine) || may_have_unread_command(departures, machine)) {
             return machine;
         }
     }
