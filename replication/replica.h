@@ -480,6 +480,7 @@ struct replica_link {
     link_id id;
     struct uuid node;
     uint16_t actor;
+    bool is_extra;                     // on trial in a large cluster, and likely to end soon
     uint32_t abilities;                // enum peer_ability
     const struct version_vector *held; // what its notes say it holds, valid until the next step;
                                        // NULL: it has not said yet

@@ -219,6 +219,7 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
                 .id = link->id,
                 .node = link->node,
                 .actor = link->actor,
+                .is_extra = link->is_extra,
                 .abilities = link->abilities,
                 .held = link->is_noted ? &link->held : NULL,
             };

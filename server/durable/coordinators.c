@@ -148,7 +148,9 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
     coordinators->own_seed = seed_of(self);
     coordinators->lacks_history = false;
     for (uint32_t i = 0; i < count; i++) {
-        if (!(links[i].abilities & PEER_COORDINATES)) {
+        // Extra links come and go every second. Each hand-over prolongs the inherited leases, so
+        // the job of a dead worker would never be delivered again.
+        if (links[i].is_extra || !(links[i].abilities & PEER_COORDINATES)) {
             continue;
         }
         struct coordinator *other = find_or_add(coordinators, &links[i], own, now);

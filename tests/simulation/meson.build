@@ -153,6 +153,7 @@ simulated_seeds = {
   'leader with a broken clock': '315..315',
   'new source during a large produce': '826..826',
   'waits for a cause and for a leader': '13000158..13000158',
+  'extra links to the coordinator': '29000644..29000644',
 }
 foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)

@@ -124,6 +124,26 @@ START_TEST(member_that_cannot_coordinate_is_not_chosen)
 }
 END_TEST
 
+START_TEST(extra_link_changes_nothing_until_it_stays)
+{
+    const struct version_vector nothing = {0};
+    struct view view = {.links = {link_to(1, &nothing), link_to(2, &nothing)}, .links_count = 1};
+    ck_assert(update(&view, 0));
+    view.links[1].is_extra = true;
+    view.links_count = 2;
+    ck_assert(!update(&view, 0));
+    ck_assert_uint_eq(chosen(&view, 0, 2), 0);
+    view.links_count = 1;
+    ck_assert(!update(&view, 0));
+    view.links_count = 2;
+    ck_assert(!update(&view, 0));
+    view.links[1].is_extra = false;
+    ck_assert(update(&view, 0));
+    ck_assert_uint_gt(chosen(&view, 0, 2), 0);
+    view_close(&view);
+}
+END_TEST
+
 START_TEST(member_counts_once_it_holds_what_was_held_when_its_link_came_up)
 {
     struct version_vector theirs = {0};
@@ -240,6 +260,7 @@ int main(void)
     suite_add(suite, nodes_that_see_each_other_choose_the_same_one);
     suite_add(suite, only_the_names_of_a_node_that_goes_move);
     suite_add(suite, member_that_cannot_coordinate_is_not_chosen);
+    suite_add(suite, extra_link_changes_nothing_until_it_stays);
     suite_add(suite, member_counts_once_it_holds_what_was_held_when_its_link_came_up);
     suite_add(suite, node_that_was_away_leaves_all_to_the_others_until_it_has_caught_up);
     suite_add(suite, node_that_stayed_with_a_member_keeps_its_groups_when_another_returns);
