@@ -1,5 +1,5 @@
 // Uses the members' notes for the starts of readers: they say where the log ends, and whether a
-// position can be one of this cluster.
+// position can be one of this cluster. After a crash, the first produces wait for that end too.
 //
 // An entry of a cursor is harmless once the actor's next id lies above it: the actor has issued
 // that id, has promised to stay above it, or is retired. Only the actor's own node knows that none
@@ -30,6 +30,16 @@ static int add_report(const struct cluster *cluster, const struct version_vector
     return 0;
 }
 
+// A crash loses the list of the jobs and Redis writes that this node had relayed without holding
+// them. Any reported event may be one of these, so the first produces wait for them all.
+static void await_reported(struct cluster *cluster, const struct version_vector *end)
+{
+    for (uint32_t i = 0; i < end->count; i++) {
+        const struct event_id id = {end->entries[i].counter, end->entries[i].actor};
+        missing_causes_note_relayed(cluster->service, id);
+    }
+}
+
 // Without memory, the next turn tries again.
 static void update_end(struct cluster *cluster)
 {
@@ -44,6 +54,9 @@ static void update_end(struct cluster *cluster)
         err = links[i].held ? add_report(cluster, links[i].held, end) : 0;
     }
     if (err == 0) {
+        if (!cluster->config.was_clean && !cluster->has_accepted_events) {
+            await_reported(cluster, end);
+        }
         reported_end_swap(&cluster->node->reported_end, end);
         cluster->has_had_report |= has_report;
         cluster->has_new_reports = false;

@@ -186,6 +186,7 @@ struct cluster {
     struct reason failure;
     bool has_new_reports; // a note has come or a link has ended since cluster_publish_reports
     bool has_had_report;
+    bool has_accepted_events;        // view.may_produce has been true since the start
     struct version_vector spare_end; // memory for the next reported end
     bool has_own_directory;          // that was told
     uint32_t next_format; // of an identity that is saved but not yet published, otherwise 0

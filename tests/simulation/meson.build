@@ -154,6 +154,7 @@ simulated_seeds = {
   'new source during a large produce': '826..826',
   'waits for a cause and for a leader': '13000158..13000158',
   'extra links to the coordinator': '29000644..29000644',
+  'relayed job before a crash': '30000092..30000092',
 }
 foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)

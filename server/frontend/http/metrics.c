@@ -192,7 +192,7 @@ static void put_traffic(struct json_writer *to, const struct node_metrics *metri
     put_counter(to, "weir_last_ids_skipped_total", metrics->last_ids_skipped,
                 "Produces that went on although this node lacked their client's last write.");
     put_counter(to, "weir_relayed_causes_skipped_total", metrics->relayed_skipped,
-                "Times that a produce went on without an event that this node had only relayed.");
+                "Times that a produce went on without an event that this node may have relayed.");
     put_refusals(to, &metrics->refusals);
     put_family(to, &produces);
     put_histogram(to, produces.name, "kind=\"plain\"", &metrics->plain_produces);

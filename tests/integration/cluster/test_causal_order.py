@@ -6,6 +6,7 @@ To keep a cause from node 3, the proxy drops the chunks of actor 1 on all links 
 """
 
 import contextlib
+import http.client
 import itertools
 import json
 import os
@@ -314,6 +315,36 @@ def an_effect_waits_for_its_cause_also_over_a_kill(folder: str) -> None:
         shop.cluster.proxy.heal()
         expect_all_in_order(shop, readers)
         expect_nothing_skipped(shop)
+
+
+@test
+def a_result_waits_for_its_relayed_job_also_over_a_kill(folder: str) -> None:
+    """Node 3 passes a placement to its worker without storing it, and forgets that in the kill."""
+    with open_shop(folder) as shop:
+        node = shop.cluster[3]
+
+        def create(number: int) -> str:
+            node.weir("subscriptions", "create", f"orders-{number}", *ORDERS)
+            return f"orders-{number}"
+
+        name = place_subscription(node, shop.cluster[2], create)
+        worker = node.weir_start("consume", "--subscription", name, "--no-create", "-o", "raw")
+        readers = start_readers(shop, tail, resumed_reads)
+        shop.withholds = True
+        placed = shop.write(1, "Placed", 0)
+        read_until(worker.stdout.lines, {placed}, "the worker")
+
+        node.kill()
+        node.start()
+        wait_until(node.may_produce, "node 3 accepts events", PATIENCE)
+        connection = http.client.HTTPConnection("127.0.0.1", node.port, timeout=PATIENCE)
+        with contextlib.closing(connection):
+            connection.request("POST", "/events/orders/0/Paid", "Paid 0")
+            shop.note(2, ON_ALL_NODES)  # by now, node 3 could have stored the payment
+            shop.supply()
+            expect_equal(connection.getresponse().status, 201, "the payment's status")
+        expect_in_order(readers, {placed, "Paid 0"})
+        expect_equal(metrics.scrape(node)["weir_relayed_causes_skipped_total"], 0, "skips")
 
 
 @test

@@ -415,6 +415,7 @@ void machine_open_store(struct machine *machine)
     int err =
         store_open(&config, machine->log, machine->index_disk, &machine->store, &recovery, &reason);
     machine->has_found_loss = recovery.loss.text[0] != '\0';
+    machine->was_clean = recovery.was_clean;
     if (err != 0) {
         world_violation(world, "restart", "m%u cannot open its log: %s", machine->index,
                         reason.text);
@@ -436,6 +437,7 @@ static void open_cluster(struct machine *machine)
         .peers = peers,
         .secret = world->options.has_secret ? bytes_of_text("a secret of the simulation")
                                             : bytes_of(NULL, 0),
+        .was_clean = machine->was_clean,
         .is_restored = machine->is_restored,
         .is_last = machine->is_last,
         .has_lost = machine->has_found_loss || machine->has_torn_log,

@@ -65,6 +65,7 @@ struct machine {
     struct list_node dials;
     struct instant linked_at[REISSUERS_MAX]; // by machine: when it last had a link to it
     bool has_found_loss;                     // at its start
+    bool was_clean;                          // the last stop, as the store has found it
     uint64_t observed;                       // ordinal
     bool turn_wanted;
     unsigned restless; // turns in a row after which it wanted another at once
