@@ -265,6 +265,7 @@ node_sources = files(
   'session/page_read.c',
   'session/query_arguments.c',
   'session/query_bounds.c',
+  'session/read_age.c',
   'session/query_fill.c',
   'session/produce.c',
   'session/produce_check.c',

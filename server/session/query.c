@@ -224,10 +224,25 @@ static void last_completed(struct query *query)
     }
 }
 
+static void page_restart(struct query *query)
+{
+    query->is_too_old = false;
+    page_read_restart(&query->page, &query->read, query->session->service);
+    if (query_prepare(query)) {
+        query_refuse(query, WIRE_BUSY, "out of memory");
+    } else {
+        query_launch(query);
+    }
+}
+
 static void page_completed(struct query *query)
 {
     if (query->read.kind == READ_ROWS && query->page.fixed_serial == 0) {
         query->as_of_serial = query->read.view.hides_by;
+    }
+    if (query->is_too_old) {
+        page_restart(query);
+        return;
     }
     int outcome = page_read_advance(&query->page, &query->read, query->session->service);
     if (outcome > 0 && page_read_lacks_newest(&query->page) && query_has_met_removal(query)) {
@@ -235,8 +250,8 @@ static void page_completed(struct query *query)
             query_refuse(query, WIRE_BUSY, TEXT_TRIMS_ARE_FASTER);
             return;
         }
-        page_read_restart(&query->page, &query->read, query->session->service);
-        outcome = query_prepare(query);
+        page_restart(query);
+        return;
     }
     if (outcome == 0) {
         query_launch(query);
@@ -337,9 +352,8 @@ static void take_result(struct query *query)
 }
 
 // Goes on after the wait for a held-back event; `result` is that of the waiter.
-static void query_continue(struct waiter *waiter, int result)
+static void query_continue(struct query *query, int result)
 {
-    struct query *query = container_of(waiter, struct query, waiter);
     struct session *session = query->session;
     if (result == 0) {
         take_result(query);
@@ -353,13 +367,28 @@ static void query_continue(struct waiter *waiter, int result)
     }
 }
 
+// A version has no events, so it cannot be too old.
+static void query_end_wait(struct waiter *waiter, int result)
+{
+    struct query *query = container_of(waiter, struct query, waiter);
+    struct session *session = query->session;
+    session->held_back.ns += session->service->now.ns - query->age.began.ns;
+    enum read_verdict verdict = result == 0 && query->kind != REQUEST_VERSION
+                                    ? read_age_judge(&query->age, session)
+                                    : READ_IS_FRESH;
+    query->is_too_old = verdict == READ_MUST_REPEAT;
+    query_continue(query, verdict == READ_MUST_FAIL ? ERR_TIMEOUT : result);
+}
+
 void query_completed(struct read *read)
 {
     struct query *query = container_of(read, struct query, read);
     struct session *session = query->session;
-    int result = waiter_await_held_back(&query->waiter, query_find_awaited(query), query_continue);
-    if (result != WAITER_WAITS) {
-        query_continue(&query->waiter, result);
+    int result = waiter_await_held_back(&query->waiter, query_find_awaited(query), query_end_wait);
+    if (result == WAITER_WAITS) {
+        read_age_begin(&query->age, session);
+    } else {
+        query_continue(query, result);
     }
     session_landed(session);
 }

@@ -73,7 +73,7 @@ bool query_is_outdated(const struct query *query)
     if (query->trim_serial == 0 || serial == store_port_gone_serial(port)) {
         return false;
     }
-    if (!event_id_is_none(find_held_back_trim(query))) {
+    if (!query->is_too_old && !event_id_is_none(find_held_back_trim(query))) {
         return may_have_erased(query, serial);
     }
     return store_port_may_be_gone(port, query->filter, &none, store_port_served(port), &serial);
@@ -86,6 +86,7 @@ int query_prepare_again(struct query *query)
     query->as_of_serial = keeps_view ? query->trim_serial : query->gone_serial;
     query->gone_serial = query->as_of_serial;
     query->trim_serial = 0;
+    query->is_too_old = false;
     return err;
 }
 

@@ -4,6 +4,7 @@
 #include "proto/model/request.h"
 #include "server/session/last_read.h"
 #include "server/session/page_read.h"
+#include "server/session/read_age.h"
 #include "server/session/timers_read.h"
 #include "server/session/version_lookup.h"
 #include "server/session/waiter.h"
@@ -25,6 +26,8 @@ struct query {
     uint64_t trim_serial;   // the newest serial when it began to wait for a held-back trim, or 0
     uint32_t waits_count;   // for such trims
     bool began_during_trim; // such a trim was held back when the bounds were set
+    struct read_age age;    // of the last wait for a held-back event
+    bool is_too_old;        // that wait requires a new read
     union {
         struct version_lookup version;
         struct page_read page;
@@ -49,7 +52,8 @@ int query_prepare(struct query *query) MUST_CHECK;
 bool query_has_met_removal(const struct query *query);
 
 // Whether removals that came while the query waited for a held-back trim may have taken its events.
-// If a further trim is held back, only erasures count, because the query might never end otherwise.
+// If the wait was short and a further trim is held back, only erasures count, because the query
+// might never end otherwise.
 bool query_is_outdated(const struct query *query);
 
 // Pins the view of the next read at `as_of_serial`, which it first raises after an erasure.

@@ -115,6 +115,7 @@ struct session {
     struct list_node produces_held; // in the store, not yet on as many nodes as were asked for
     struct instant refuses_until;   // produces: see produce_is_allowed
     size_t append_bytes;            // of produces that are not answered
+    struct duration held_back;      // the sum of its queries' waits for held-back events
     uint32_t waiters_count;
     uint32_t plain_launched;           // produces in the store
     bool is_pipeline_refused;          // belongs to the store while it has any of them

@@ -37,9 +37,6 @@ void waiter_stop(struct waiter *waiter); // resolve is not called any more
 
 // Long enough for a missing cause to be given up, so only a node with a backlog exceeds it.
 enum { HELD_BACK_WAIT_MS = 4500 };
-#define TEXT_HELD_BACK                                                                             \
-    "this node is catching up, and the newest events of this read wait for their causes: try "     \
-    "again, or use another node"
 
 // Begins to wait if the event is stored but held back; otherwise returns 0. ERR_MEMORY, ERR_CLOSED.
 enum { WAITER_WAITS = 1 };

@@ -112,6 +112,7 @@ TABLE = {
         "server/session/client_list.h",
         "server/session/metrics.h",
         "server/session/produce_room.h",
+        "server/session/read_age.h",
         "server/session/readiness.h",
         "server/session/refusals.h",
         "server/session/service.h",

@@ -170,3 +170,14 @@ int range_reader_take(struct range_reader *reader, struct resp_call *call,
     }
     return range_reader_submit(reader, call);
 }
+
+int range_judge_age(struct read_age *age, struct resp_call *call)
+{
+    enum read_verdict verdict = read_age_judge(age, call->resp->session);
+    if (verdict == READ_IS_FRESH) {
+        return RANGE_READY;
+    }
+    resp_reply_clear(&call->reply);
+    return verdict == READ_MUST_REPEAT ? RANGE_TOO_OLD
+                                       : resp_fail(call, "TRYAGAIN %s", TEXT_HELD_BACK);
+}

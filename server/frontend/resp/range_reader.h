@@ -3,6 +3,7 @@
 #pragma once
 
 #include "server/frontend/resp/resp.h"
+#include "server/session/read_age.h"
 
 struct range_query {
     struct bytes key;
@@ -33,7 +34,7 @@ struct range_reader {
     uint64_t left_out;            // the lowest number that `counter_end` has left out, or 0
 };
 
-enum { RANGE_READY = 24 }; // differs from the results of a handler
+enum { RANGE_READY = 24, RANGE_TOO_OLD }; // they differ from the results of a handler
 
 // Submits the reader's next request with tag 0. The results are those of resp_submit.
 int range_reader_submit(struct range_reader *reader, struct resp_call *call) MUST_CHECK;
@@ -43,3 +44,7 @@ int range_reader_submit(struct range_reader *reader, struct resp_call *call) MUS
 // error.
 int range_reader_take(struct range_reader *reader, struct resp_call *call,
                       const struct session_item *item) MUST_CHECK;
+
+// Judges the ranges that a call has read since read_age_begin. Returns RANGE_READY if they may be
+// sent, RANGE_TOO_OLD after it has cleared the reply for another attempt, or RESP_DONE.
+int range_judge_age(struct read_age *age, struct resp_call *call) MUST_CHECK;

@@ -6,11 +6,24 @@
 #include "server/frontend/resp/key_state.h"
 #include "server/frontend/resp/range_reader.h"
 
+struct xrange {
+    struct range_reader reader;
+    struct read_age age;
+};
+
+static int begin_range(struct resp_call *call, struct range_query query)
+{
+    struct xrange *xrange = call->state;
+    xrange->reader = (struct range_reader){.query = query};
+    read_age_begin(&xrange->age, call->resp->session);
+    return range_reader_submit(&xrange->reader, call);
+}
+
 static int run_range(struct resp_call *call, bool is_reverse)
 {
-    struct range_reader *reader = call->state;
-    if (reader->query.key.data) {
-        return range_reader_submit(reader, call);
+    struct xrange *xrange = call->state;
+    if (xrange->reader.query.key.data) {
+        return range_reader_submit(&xrange->reader, call);
     }
     struct range_query query = {
         .key = call->args[1], .count = UINT64_MAX, .is_reverse = is_reverse};
@@ -28,8 +41,7 @@ static int run_range(struct resp_call *call, bool is_reverse)
         }
         query.count = count > 0 ? (uint64_t)count : 0;
     }
-    reader->query = query;
-    return range_reader_submit(reader, call);
+    return begin_range(call, query);
 }
 
 static int run_xrange(struct resp_call *call)
@@ -44,10 +56,12 @@ static int run_xrevrange(struct resp_call *call)
 
 static int take_range(struct resp_call *call, uint32_t tag, const struct session_item *item)
 {
-    struct range_reader *reader = call->state;
+    struct xrange *xrange = call->state;
+    struct range_reader *reader = &xrange->reader;
     int outcome = range_reader_take(reader, call, item);
+    outcome = outcome == RANGE_READY ? range_judge_age(&xrange->age, call) : outcome;
     if (outcome != RANGE_READY) {
-        return outcome;
+        return outcome == RANGE_TOO_OLD ? begin_range(call, reader->query) : outcome;
     }
     if (reader->query.count == 0 && reader->state.length > 0) {
         resp_write_null_array(&call->reply); // as Redis does
@@ -60,13 +74,13 @@ static int take_range(struct resp_call *call, uint32_t tag, const struct session
 const struct resp_handler RESP_XRANGE = {
     .run = run_xrange,
     .take = take_range,
-    .state_size = sizeof(struct range_reader),
+    .state_size = sizeof(struct xrange),
 };
 
 const struct resp_handler RESP_XREVRANGE = {
     .run = run_xrevrange,
     .take = take_range,
-    .state_size = sizeof(struct range_reader),
+    .state_size = sizeof(struct xrange),
 };
 
 static int run_xlen(struct resp_call *call)

@@ -57,6 +57,7 @@ struct xread {
     bool has_had_turn;       // see await_turn
     uint64_t counter_end;    // of the pass, as in range_query
     uint32_t restarts;
+    struct read_age age; // of the pass
     struct range_reader reader;
 };
 
@@ -172,6 +173,7 @@ static int begin_pass(struct resp_call *call)
     if (first == keys_count) {
         return keys_count == 1 || xread->has_had_turn ? begin_waiting(call) : await_turn(call);
     }
+    read_age_begin(&xread->age, call->resp->session);
     xread->counter_end = 0;
     if (keys_count > 1 && xread->restarts < RESTARTS_MAX) {
         struct bytes cursor = session_cursor(call->resp->session);
@@ -224,6 +226,10 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
     uint32_t next = next_to_read(xread, xread->key + 1);
     if (next < xread->options.keys_count && resp_reply_length(&call->reply) < 2 * REPLY_BYTES) {
         return begin_reading(call, next);
+    }
+    outcome = xread->answered_count > 0 ? range_judge_age(&xread->age, call) : RANGE_READY;
+    if (outcome != RANGE_READY) {
+        return outcome == RANGE_TOO_OLD ? begin_pass(call) : outcome;
     }
     if (xread->answered_count > 0 || !xread->options.blocks) {
         return answer_keys(call);

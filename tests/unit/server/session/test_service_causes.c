@@ -2,6 +2,9 @@
 // trim in the same slot, or by the policy `last`.
 
 #include "proto/model/trimmed.h"
+#include "server/frontend/frontend.h"
+#include "server/frontend/resp/settings.h"
+#include "server/session/read_age.h"
 #include "server/session/service_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
@@ -262,6 +265,85 @@ START_TEST(an_erasure_counts_although_the_next_value_is_held_back)
 }
 END_TEST
 
+// The next value is stored while the query waits for the previous one.
+static void replace_value_slowly(uint64_t value)
+{
+    store_value(value + 1);
+    node_pass_ms(&fixture, 1000);
+    supply_cause(value);
+    client_run(&client);
+}
+
+START_TEST(a_query_omits_a_value_that_was_trimmed_a_second_ago)
+{
+    begin(BY_TRIM);
+    await_value(WAITING_KINDS[_i]);
+    replace_value_slowly(2);
+    supply_cause(3);
+    expect_only(&answer()->events, counter_of(3));
+    end();
+}
+END_TEST
+
+START_TEST(a_query_fails_if_its_values_are_trimmed_during_each_long_wait)
+{
+    begin(BY_TRIM);
+    await_value(WAITING_KINDS[_i]);
+    for (uint64_t value = 2; value <= 2 + READ_REPEATS_MAX; value++) {
+        ck_assert_ptr_null(client_answer(&client, ID));
+        replace_value_slowly(value);
+    }
+    ck_assert_uint_eq(answer()->code, WIRE_BUSY);
+    end();
+}
+END_TEST
+
+// Runs the node until nothing moves, and adds the front end's output to the text.
+static void receive_text(struct frontend *frontend, char *text, size_t size)
+{
+    for (unsigned round = 0; round < 20; round++) {
+        struct iovec piece;
+        node_settle(&fixture);
+        if (FRONTEND_RESP.peek(frontend, &piece, 1) > 0) {
+            size_t length = strlen(text);
+            snprintf(text + length, size - length, "%.*s", (int)piece.iov_len,
+                     (const char *)piece.iov_base);
+            FRONTEND_RESP.sent(frontend, piece.iov_len);
+        }
+    }
+}
+
+START_TEST(a_redis_read_omits_an_entry_that_was_trimmed_a_second_ago)
+{
+    static const char *const COMMANDS[] = {
+        "*4\r\n$6\r\nXRANGE\r\n$2\r\n/a\r\n$1\r\n-\r\n$1\r\n+\r\n",
+        "*4\r\n$9\r\nXREVRANGE\r\n$2\r\n/a\r\n$1\r\n+\r\n$1\r\n-\r\n",
+        "*4\r\n$5\r\nXREAD\r\n$7\r\nSTREAMS\r\n$2\r\n/a\r\n$1\r\n0\r\n",
+    };
+    struct resp_shared shared = {.budget_bytes = SIZE_MAX};
+    struct resp_settings settings = {.shared = &shared};
+    struct frontend *frontend;
+    char text[512] = "";
+    size_t taken, wanted;
+    begin(BY_TRIM);
+    const struct frontend_config config = {
+        .service = fixture.service, .peer_name = "test", .is_local = true, .settings = &settings};
+    ck_assert_int_eq(FRONTEND_RESP.open(&config, &frontend), 0);
+    ck_assert_int_ge(
+        FRONTEND_RESP.feed(frontend, bytes_of_text(COMMANDS[_i]), fixture.now, &taken, &wanted), 0);
+    receive_text(frontend, text, sizeof text);
+    ck_assert_str_eq(text, "");
+    store_value(3);
+    node_pass_ms(&fixture, 1000);
+    supply_cause(2);
+    supply_cause(3);
+    receive_text(frontend, text, sizeof text);
+    ck_assert_msg(strstr(text, "\n1-3\r") && !strstr(text, "\n1-2\r"), "the reply: %s", text);
+    FRONTEND_RESP.close(frontend);
+    end();
+}
+END_TEST
+
 START_TEST(a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited)
 {
     begin(_i);
@@ -373,6 +455,9 @@ int main(void)
     suite_add_loop(suite, a_query_omits_a_value_that_was_erased_while_it_waited, 0, 3);
     suite_add_loop(suite, a_query_omits_a_value_that_a_policy_removed_while_it_waited, 0, 2);
     suite_add_loop(suite, an_erasure_counts_although_the_next_value_is_held_back, 0, 2);
+    suite_add_loop(suite, a_query_omits_a_value_that_was_trimmed_a_second_ago, 0, 3);
+    suite_add_loop(suite, a_query_fails_if_its_values_are_trimmed_during_each_long_wait, 0, 3);
+    suite_add_loop(suite, a_redis_read_omits_an_entry_that_was_trimmed_a_second_ago, 0, 3);
     suite_add_loop(suite, a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited, 0,
                    WRITERS_COUNT);
     suite_add_loop(suite, a_query_does_not_chase_values_that_are_always_held_back, 0,
