@@ -225,6 +225,28 @@ static bool may_force_rescue(const struct departures *departures, const struct m
     return true;
 }
 
+// The same rule in the other order: the operator retires no actor during its forced rescue. The
+// node ends its links to introduce its new actor, and a member would take it for absent.
+static bool is_in_forced_rescue(const struct world *world, const struct replica *retirer,
+                                uint16_t actor)
+{
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct replica *replica = replica_of(world->machines[i]);
+        if (!replica) {
+            continue;
+        }
+        const struct rejoining *rejoining = &replica->retiring.rejoining;
+        bool is_running = rejoining->mode != REJOINING_ASKS && rejoining->former_actor == actor;
+        bool is_unseen = rejoining_former_actor(replica) == actor &&
+                         rejoining_admits_itself(replica) &&
+                         !membership_of_actor(&retirer->members, replica->actor);
+        if (is_running || is_unseen) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Does what the alarms of the machine advise.
 static void repair_machine(struct departures *departures, const struct machine *machine)
 {
@@ -247,8 +269,10 @@ static void repair_machine(struct departures *departures, const struct machine *
     } else if (departures->is_finishing && find_fenced_member(replica, 0) != 0) {
         uint16_t *actor = &departures->terminals[machine->index].retired_last;
         *actor = find_fenced_member(replica, *actor); // each alarm gets its turn
-        send_command(departures, machine,
-                     (struct request_cluster){.which = CLUSTER_RETIRE, .actor = *actor});
+        if (!is_in_forced_rescue(departures->world, replica, *actor)) {
+            send_command(departures, machine,
+                         (struct request_cluster){.which = CLUSTER_RETIRE, .actor = *actor});
+        }
     }
 }
 
