@@ -190,6 +190,13 @@ test(
 )
 
 test(
+  'expiry that a rescue cuts off at a fork',
+  simulation,
+  args: ['--timers', '--seed', '33001221'],
+  suite: 'simulation',
+)
+
+test(
   'expired events around an unfinished one',
   simulation,
   args: ['--forgetting', '--seed', '13000456'],

@@ -236,7 +236,7 @@ static void add_removal(struct removal_book *book, const struct machine *writer,
 
 // A policy may be vague, and so may a time to live with a pattern and no list: that is a summary,
 // or its list was too long. An `rm` says itself whether its count has seen all of its position.
-// A rescue cuts the branch out of an `rm`, and cannot know at which event the rest ends.
+// A rescue cuts the branch out of a removal, and cannot know at which event the rest ends.
 static bool may_be_vague(const struct removal *removal, const struct machine *writer)
 {
     if (removal->is_erasure && removal->details.length == 0) {
@@ -246,7 +246,8 @@ static bool may_be_vague(const struct removal *removal, const struct machine *wr
         return !details_have_flag(removal->details, DETAILS_COMPLETE);
     }
     if (removal->due_ms != 0) {
-        return !removal->names.is_exact && !removal_has_list(removal);
+        bool is_cut = writer->branch && removal->details.length == DETAILS_HEAD_LENGTH;
+        return (!removal->names.is_exact || is_cut) && !removal_has_list(removal);
     }
     return removal->trimmed.length == 0;
 }
