@@ -101,6 +101,7 @@ def a_long_time_between_saves_is_not_behind(folder):
     export = node.weir_start("export", f"{folder}/archive/", *ARCHIVE, *hourly)
     for kind in "backup", "archive":
         wait_row(node, kind, "ok")
+    wait_at_rest(lambda: node.status()["cursor"], 3)  # each move of a bookmark needs a new note
     for follower in backup, export:
         follower.kill()
     node.produce("/in/a", "1")
