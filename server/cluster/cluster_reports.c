@@ -36,7 +36,7 @@ static void await_reported(struct cluster *cluster, const struct version_vector 
 {
     for (uint32_t i = 0; i < end->count; i++) {
         const struct event_id id = {end->entries[i].counter, end->entries[i].actor};
-        missing_causes_note_relayed(cluster->service, id);
+        missing_causes_note_reported(cluster->service, id);
     }
 }
 

@@ -56,7 +56,9 @@ int cause_wait_add(struct queued_produce *queued, const struct last_id *last_id,
     }
     waiter_init(&queued->causes->waiter, queued->session);
     queued->causes->waiter.resolve = resolve;
-    int err = missing_causes_copy_relayed(service, &queued->causes->missing[CAUSE_RELAYED]);
+    struct version_vector *missing = queued->causes->missing;
+    int err = missing_causes_copy(service, CAUSE_RELAYED, &missing[CAUSE_RELAYED]);
+    err = err ? err : missing_causes_copy(service, CAUSE_REPORTED, &missing[CAUSE_REPORTED]);
     if (err || !is_last_id_missing) {
         return err;
     }
@@ -104,8 +106,10 @@ int cause_wait_advance(struct queued_produce *queued)
     add_waited_time(queued);
     version_vector_clear(&waiter->need);
     waiter->deadline = INSTANT_NEVER;
-    if (await_source(queued, CAUSE_RELAYED) || await_source(queued, CAUSE_LAST_ID)) {
-        return ERR_MEMORY;
+    for (unsigned source = 0; source < CAUSE_SOURCES_COUNT; source++) {
+        if (await_source(queued, source)) {
+            return ERR_MEMORY;
+        }
     }
     if (waiter_is_covered(waiter)) {
         return 0;

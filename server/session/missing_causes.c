@@ -34,7 +34,7 @@ void missing_causes_init(struct missing_causes *causes, struct store *store, str
         .has_relayed = kept->awaited.count > 0,
         .has_overtaken = kept->overtaken.count > 0,
         .skipped = raise_clock_again(store, &kept->overtaken),
-        .relayed = kept->awaited,
+        .reported = kept->awaited,
         .overtaken = kept->overtaken,
         .allowance = LAST_ID_ALLOWANCE_AT_START,
         .allowance_at = now,
@@ -47,6 +47,8 @@ void missing_causes_deinit(struct missing_causes *causes, struct store *store)
 {
     struct relayed_events *kept = store_relayed_events(store);
     assert(kept->awaited.count == 0 && kept->overtaken.count == 0);
+    (void)!version_vector_merge(&causes->relayed, &causes->reported); // or lost, as in a crash
+    version_vector_deinit(&causes->reported);
     *kept = (struct relayed_events){.awaited = causes->relayed, .overtaken = causes->overtaken};
     pthread_mutex_destroy(&causes->lock);
 }
@@ -81,11 +83,17 @@ static bool is_plausible(const struct node *node, enum cause_source source, uint
     return distance <= (source == CAUSE_LAST_ID ? node->causes.allowance : COUNTER_JUMP_MAX);
 }
 
-static void forget_relayed(struct missing_causes *causes, uint16_t actor)
+static struct version_vector *noted_of(struct missing_causes *causes, enum cause_source source)
 {
-    int err = version_vector_set(&causes->relayed, actor, 0);
+    assert(source == CAUSE_RELAYED || source == CAUSE_REPORTED);
+    return source == CAUSE_RELAYED ? &causes->relayed : &causes->reported;
+}
+
+static void forget(struct missing_causes *causes, enum cause_source source, uint16_t actor)
+{
+    int err = version_vector_set(noted_of(causes, source), actor, 0);
     assert(err == 0);
-    atomic_store(&causes->has_relayed, causes->relayed.count > 0);
+    atomic_store(&causes->has_relayed, causes->relayed.count + causes->reported.count > 0);
 }
 
 static void skip(struct service *service, enum cause_source source, struct event_id id)
@@ -101,13 +109,14 @@ static void skip(struct service *service, enum cause_source source, struct event
         store_clock_raise(node->store, id.counter);
         atomic_store(&causes->skipped, id.counter);
     }
-    if (source == CAUSE_RELAYED &&
+    if (source != CAUSE_LAST_ID &&
         version_vector_raise(&causes->overtaken, id.actor, id.counter) == 0) {
         atomic_store(&causes->has_overtaken, true);
     }
     // Only now, because other loops stop taking the lock once nothing is noted.
-    if (source == CAUSE_RELAYED && version_vector_get(&causes->relayed, id.actor) <= id.counter) {
-        forget_relayed(causes, id.actor);
+    if (source != CAUSE_LAST_ID &&
+        version_vector_get(noted_of(causes, source), id.actor) <= id.counter) {
+        forget(causes, source, id.actor);
     }
 }
 
@@ -148,7 +157,7 @@ static struct instant join_gap(struct service *service, enum cause_source source
 
 // --- Any loop ----------------------------------------------------------------------------------
 
-void missing_causes_note_relayed(struct service *service, struct event_id id)
+static void note(struct service *service, enum cause_source source, struct event_id id)
 {
     struct missing_causes *causes = &service->node->causes;
     if (id.actor == 0 || id.counter > COUNTER_MAX ||
@@ -156,26 +165,38 @@ void missing_causes_note_relayed(struct service *service, struct event_id id)
         return;
     }
     pthread_mutex_lock(&causes->lock);
-    if (version_vector_raise(&causes->relayed, id.actor, id.counter) == 0) {
+    if (version_vector_raise(noted_of(causes, source), id.actor, id.counter) == 0) {
         atomic_store(&causes->has_relayed, true);
     } else {
-        skip(service, CAUSE_RELAYED, id);
+        skip(service, source, id);
     }
     pthread_mutex_unlock(&causes->lock);
 }
 
+void missing_causes_note_relayed(struct service *service, struct event_id id)
+{
+    note(service, CAUSE_RELAYED, id);
+}
+
+void missing_causes_note_reported(struct service *service, struct event_id id)
+{
+    note(service, CAUSE_REPORTED, id);
+}
+
 // An event that one loop has seen in the store precedes the later appends of all loops.
-int missing_causes_copy_relayed(struct service *service, struct version_vector *out)
+int missing_causes_copy(struct service *service, enum cause_source source,
+                        struct version_vector *out)
 {
     struct missing_causes *causes = &service->node->causes;
+    const struct version_vector *noted = noted_of(causes, source);
     pthread_mutex_lock(&causes->lock);
-    for (uint32_t i = causes->relayed.count; i > 0; i--) {
-        struct version_entry entry = causes->relayed.entries[i - 1];
+    for (uint32_t i = noted->count; i > 0; i--) {
+        struct version_entry entry = noted->entries[i - 1];
         if (version_vector_get(store_port_shown(service->port), entry.actor) >= entry.counter) {
-            forget_relayed(causes, entry.actor);
+            forget(causes, source, entry.actor);
         }
     }
-    int err = version_vector_copy(out, &causes->relayed);
+    int err = version_vector_copy(out, noted);
     pthread_mutex_unlock(&causes->lock);
     return err;
 }

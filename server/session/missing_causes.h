@@ -11,8 +11,9 @@ struct service;
 struct store;
 
 enum cause_source {
-    CAUSE_RELAYED, // this node has passed it to a client, or acknowledged it
-    CAUSE_LAST_ID, // a client names it as its last write, which may be untrue
+    CAUSE_RELAYED,  // this node has passed it to a client, or acknowledged it
+    CAUSE_LAST_ID,  // a client names it as its last write, which may be untrue
+    CAUSE_REPORTED, // a member holds it, and this node may have relayed it in an earlier run
     CAUSE_SOURCES_COUNT,
 };
 
@@ -34,11 +35,12 @@ struct cause_gap {
 };
 
 struct missing_causes {
-    atomic_bool has_relayed;      // whether `relayed` has entries
+    atomic_bool has_relayed;      // whether `relayed` or `reported` has entries
     atomic_bool has_overtaken;    // whether `overtaken` has entries
     atomic_uint_fast64_t skipped; // the highest counter of a skipped cause; new ids lie above it
     pthread_mutex_t lock;         // for the following fields, and for changes of those above
     struct version_vector relayed;
+    struct version_vector reported;
     struct version_vector overtaken; // relayed events for which a produce has stopped waiting
     struct cause_gap gaps[CAUSE_SOURCES_COUNT][CAUSE_GAPS_MAX];
     uint64_t allowance;
@@ -53,8 +55,12 @@ void missing_causes_deinit(struct missing_causes *causes, struct store *store);
 // it before a client learns of the event. It does nothing if this node has the event.
 void missing_causes_note_relayed(struct service *service, struct event_id id);
 
-// Copies the noted events that this node still lacks. ERR_MEMORY.
-int missing_causes_copy_relayed(struct service *service, struct version_vector *out) MUST_CHECK;
+// The same for CAUSE_REPORTED. Its own deadlines do not shorten the waits for relayed events.
+void missing_causes_note_reported(struct service *service, struct event_id id);
+
+// Copies the noted events of this source that this node still lacks. ERR_MEMORY.
+int missing_causes_copy(struct service *service, enum cause_source source,
+                        struct version_vector *out) MUST_CHECK;
 
 // Adds the relayed events that were skipped and are still not visible here, so that the other
 // members can keep the order that this node could not. ERR_MEMORY.

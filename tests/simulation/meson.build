@@ -155,6 +155,7 @@ simulated_seeds = {
   'waits for a cause and for a leader': '13000158..13000158',
   'extra links to the coordinator': '29000644..29000644',
   'relayed job before a crash': '30000092..30000092',
+  'relayed job after the wait for a backlog': '33001392..33001392',
 }
 foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)
