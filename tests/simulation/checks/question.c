@@ -6,7 +6,9 @@
 #include <stdio.h>
 
 #include "server/session/node.h"
+#include "server/session/read_age.h"
 #include "server/session/service_state.h"
+#include "server/session/waiter.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 
@@ -342,6 +344,17 @@ static bool is_ended_by_full_disk(const struct question *question, const struct 
     return question->request.kind == REQUEST_SUBSCRIBE && reply->error.code == WIRE_BUSY;
 }
 
+// A pause of the process counts towards a read's wait for held-back events, but not towards giving
+// their cause up. So the read can fail first.
+static bool has_waited_over_pause(const struct question *question, const struct reply *reply)
+{
+    return reply->error.code == WIRE_BUSY &&
+           bytes_equal(reply->error.text, bytes_of_text(TEXT_HELD_BACK)) &&
+           question->machine->frozen_until.ns > question->asked_at.ns &&
+           instant_reached(instant_add(question->asked_at, duration_ms(HELD_BACK_WAIT_MS)),
+                           question->world->schedule.now);
+}
+
 // Returns whether it is over by that.
 static bool take_error(struct question *question, const struct reply *reply)
 {
@@ -357,7 +370,8 @@ static bool take_error(struct question *question, const struct reply *reply)
         question_judge_gone(question, reply);
     } else if (fails_on_gone && notices_is_wait_error(reply)) {
         notices_check_wait_error(&question->stream);
-    } else if (!is_excused(question, code) && !is_ended_by_full_disk(question, reply)) {
+    } else if (!is_excused(question, code) && !is_ended_by_full_disk(question, reply) &&
+               !has_waited_over_pause(question, reply)) {
         world_violation(question->world, "reads", "%s at m%u is refused with %s: %.*s",
                         question->who, question->machine->index,
                         wire_error_name((enum wire_error)code), (int)reply->error.text.length,
