@@ -27,7 +27,8 @@ struct strand_wait {
 
 struct machine_causes {
     struct version_vector seen;
-    int64_t ahead_since_ns; // since when `seen` has relayed events that are not visible there, or 0
+    struct version_vector relayed; // the jobs that coordinators have sent to it
+    int64_t ahead_since_ns;    // since when these two have events that are not visible there, or 0
     struct strand_wait *waits; // by actor
     uint32_t waits_capacity;
     int64_t replaced_ns; // of the machine, at its last start
@@ -59,6 +60,7 @@ void cause_book_free(struct cause_book *book)
 {
     for (unsigned i = 0; book && i < HOSTS_WITH_PATHS_MAX; i++) {
         version_vector_deinit(&book->machines[i].seen);
+        version_vector_deinit(&book->machines[i].relayed);
         free(book->machines[i].waits);
     }
     if (book) {
@@ -189,12 +191,26 @@ static void begin_waits(const struct machine *machine, struct machine_causes *st
     }
 }
 
+void causes_note_relayed(const struct machine *machine, struct event_id id)
+{
+    struct machine_causes *state = state_of(machine);
+    if (!state || !machine->store ||
+        version_vector_covers(&machine->store->published.causal.shown, id)) {
+        return;
+    }
+    memory_must(version_vector_raise(&state->relayed, id.actor, id.counter));
+    if (state->ahead_since_ns == 0) {
+        state->ahead_since_ns = machine->world->schedule.now.ns;
+    }
+}
+
 // Marks the relayed events that the machine's own new events may overtake for its own readers.
 static void mark_overtaken(const struct machine *machine, struct machine_causes *state,
                            bool is_received)
 {
     const struct version_vector *shown = &machine->store->published.causal.shown;
-    if (state->ahead_since_ns == 0 || version_vector_includes(shown, &state->seen)) {
+    if (state->ahead_since_ns == 0 || (version_vector_includes(shown, &state->seen) &&
+                                       version_vector_includes(shown, &state->relayed))) {
         state->ahead_since_ns = 0;
         return;
     }
@@ -277,6 +293,7 @@ void causes_note_start(const struct machine *machine)
     if (is_replaced) {
         state->replaced_ns = machine->replaced_ns;
         version_vector_clear(&state->seen);
+        version_vector_clear(&state->relayed);
         free(state->waits);
         state->waits = NULL;
         state->waits_capacity = 0;

@@ -6,10 +6,13 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/peer_message.h"
+#include "proto/model/slice.h"
 #include "proto/wire/frame.h"
+#include "proto/wire/message.h"
 #include "proto/wire/peer_wire.h"
 #include "tests/simulation/checks/access_book.h"
 #include "tests/simulation/checks/branch.h"
+#include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/harness/memory.h"
 #include "tests/simulation/harness/narration.h"
 
@@ -56,7 +59,7 @@ static bool may_have_removed(const struct world *world, uint8_t kind)
 
 static bool is_watched(const struct world *world, uint8_t kind, bool is_sent)
 {
-    return kind == PEER_POLICIES ||
+    return kind == PEER_POLICIES || (!is_sent && kind == PEER_FORWARDED) ||
            (is_sent &&
             (world_is_told(world) || is_of_voting(world, kind) || may_have_removed(world, kind)));
 }
@@ -107,6 +110,25 @@ static void note_policies(struct tap *tap, struct world *world, const struct tap
     peer_scratch_deinit(&scratch);
 }
 
+static void note_relayed_jobs(const struct tap *tap, struct world *world, struct bytes frame)
+{
+    struct peer_scratch scratch = {0};
+    struct peer_message message;
+    struct reply reply;
+    struct reason reason;
+    if (tap->machine < world->machines_count &&
+        peer_decode(frame, &scratch, &message, &reason) == 0 &&
+        reply_decode(message.forward.message, &reply, &reason) == 0) {
+        struct bytes rest =
+            reply.kind == DELIVERY_ASSIGNED ? reply.assigned.slices : reply_leased_slices(&reply);
+        for (struct slice slice; rest.length > 0 && slice_next(&rest, &slice) == 0;) {
+            causes_note_relayed(world->machines[tap->machine],
+                                (struct event_id){slice.first + slice.count - 1, slice.actor});
+        }
+    }
+    peer_scratch_deinit(&scratch);
+}
+
 static void take_frame(struct tap *tap, struct world *world, const struct tap_stream *stream)
 {
     uint8_t kind = stream->front[kind_at(stream)];
@@ -132,6 +154,9 @@ static void take_frame(struct tap *tap, struct world *world, const struct tap_st
     }
     if (kind == PEER_POLICIES) {
         note_policies(tap, world, stream);
+    }
+    if (stream == &tap->in && kind == PEER_FORWARDED) {
+        note_relayed_jobs(tap, world, buffer_bytes(&stream->message));
     }
     if (stream == &tap->in && kind == PEER_CREDIT) {
         tap->granted += read_uint(stream->front, &at);
