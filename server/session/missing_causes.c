@@ -89,7 +89,7 @@ static struct version_vector *noted_of(struct missing_causes *causes, enum cause
     return source == CAUSE_RELAYED ? &causes->relayed : &causes->reported;
 }
 
-static void forget(struct missing_causes *causes, enum cause_source source, uint16_t actor)
+static void forget_noted(struct missing_causes *causes, enum cause_source source, uint16_t actor)
 {
     int err = version_vector_set(noted_of(causes, source), actor, 0);
     assert(err == 0);
@@ -116,7 +116,7 @@ static void skip(struct service *service, enum cause_source source, struct event
     // Only now, because other loops stop taking the lock once nothing is noted.
     if (source != CAUSE_LAST_ID &&
         version_vector_get(noted_of(causes, source), id.actor) <= id.counter) {
-        forget(causes, source, id.actor);
+        forget_noted(causes, source, id.actor);
     }
 }
 
@@ -157,7 +157,7 @@ static struct instant join_gap(struct service *service, enum cause_source source
 
 // --- Any loop ----------------------------------------------------------------------------------
 
-static void note(struct service *service, enum cause_source source, struct event_id id)
+static void note_event(struct service *service, enum cause_source source, struct event_id id)
 {
     struct missing_causes *causes = &service->node->causes;
     if (id.actor == 0 || id.counter > COUNTER_MAX ||
@@ -175,12 +175,12 @@ static void note(struct service *service, enum cause_source source, struct event
 
 void missing_causes_note_relayed(struct service *service, struct event_id id)
 {
-    note(service, CAUSE_RELAYED, id);
+    note_event(service, CAUSE_RELAYED, id);
 }
 
 void missing_causes_note_reported(struct service *service, struct event_id id)
 {
-    note(service, CAUSE_REPORTED, id);
+    note_event(service, CAUSE_REPORTED, id);
 }
 
 // An event that one loop has seen in the store precedes the later appends of all loops.
@@ -193,7 +193,7 @@ int missing_causes_copy(struct service *service, enum cause_source source,
     for (uint32_t i = noted->count; i > 0; i--) {
         struct version_entry entry = noted->entries[i - 1];
         if (version_vector_get(store_port_shown(service->port), entry.actor) >= entry.counter) {
-            forget(causes, source, entry.actor);
+            forget_noted(causes, source, entry.actor);
         }
     }
     int err = version_vector_copy(out, noted);
