@@ -24,6 +24,7 @@ FAILED = 1
 # FAIL="CALL ERRNO END": the first such call fails for a file whose path ends with END; the later
 # ones succeed, as on Linux. END "/" stands for every call on a directory. FAIL="disk 0 END": the
 # disk lacks a byte of that file, which shows once the file's pages are dropped from the cache.
+# A negative error number ends the process at that call, without any cleaning up.
 FAILING_CALLS = r"""
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -52,6 +53,9 @@ static int fails(const char *call, int fd)
         return 0;
     }
     path[length] = 0;
+    if (error < 0 && strcmp(path + length - strlen(end), end) == 0) {
+        _exit(1);
+    }
     errno = error;
     if (strcmp(end, "/") == 0) {
         return S_ISDIR(file.st_mode);
@@ -155,7 +159,7 @@ def a_file_of_an_interrupted_run_is_read_from_the_disk(folder):
     events = json.loads(server.weir("backup", whole, "--output", "json").stdout)["new_events"]
     for call, error, status in (("disk", 0, 0), ("sync", EIO, FAILED)):
         path = os.path.join(folder, call)
-        server.weir("backup", path, env=failing("sync", EIO, ".chunks"), status=FAILED)
+        server.weir("backup", path, env=failing("sync", -1, ".chunks"), status=FAILED)
         shutil.copy(os.path.join(whole, "000001.chunks"), path)
         arguments = ("backup", path, "--output", "json")
         result = server.weir(*arguments, env=failing(call, error, ".chunks"), status=status)
