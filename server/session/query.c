@@ -372,9 +372,9 @@ static void query_end_wait(struct waiter *waiter, int result)
 {
     struct query *query = container_of(waiter, struct query, waiter);
     struct session *session = query->session;
-    session->held_back.ns += session->service->now.ns - query->age.began.ns;
+    session->held_back.ns += session->service->now.ns - query->waits_since.ns;
     enum read_verdict verdict = result == 0 && query->kind != REQUEST_VERSION
-                                    ? read_age_judge(&query->age, session)
+                                    ? read_age_judge(&query->age, session, query->filter)
                                     : READ_IS_FRESH;
     query->is_too_old = verdict == READ_MUST_REPEAT;
     query_continue(query, verdict == READ_MUST_FAIL ? ERR_TIMEOUT : result);
@@ -386,7 +386,7 @@ void query_completed(struct read *read)
     struct session *session = query->session;
     int result = waiter_await_held_back(&query->waiter, query_find_awaited(query), query_end_wait);
     if (result == WAITER_WAITS) {
-        read_age_begin(&query->age, session);
+        query->waits_since = session->service->now;
     } else {
         query_continue(query, result);
     }

@@ -21,6 +21,7 @@ int query_prepare(struct query *query)
     query->read.filter = query->filter ? filter_ref(query->filter) : NULL;
     query->gone_serial = store_port_gone_serial(service->port);
     query->read.view.began_serial = query->gone_serial;
+    read_age_begin(&query->age, query->session);
     query->began_during_trim = !event_id_is_none(find_held_back_trim(query));
     if (query->read.kind == READ_ROWS) {
         query->read.rows.ordinal_min = store_port_ordinal(service->port);

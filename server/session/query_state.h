@@ -26,8 +26,9 @@ struct query {
     uint64_t trim_serial;   // the newest serial when it began to wait for a held-back trim, or 0
     uint32_t waits_count;   // for such trims
     bool began_during_trim; // such a trim was held back when the bounds were set
-    struct read_age age;    // of the last wait for a held-back event
-    bool is_too_old;        // that wait requires a new read
+    struct read_age age;    // since the bounds were set
+    bool is_too_old;        // its waits for held-back events require a new read
+    struct instant waits_since;
     union {
         struct version_lookup version;
         struct page_read page;

@@ -4,6 +4,7 @@
 
 #include "proto/base/instant.h"
 
+struct filter;
 struct session;
 
 enum {
@@ -32,5 +33,11 @@ enum read_verdict {
 // Call it at the beginning of each attempt.
 void read_age_begin(struct read_age *age, const struct session *session);
 
-// Judges the attempt, and counts its repeat. A read that is merely large is always fresh.
-enum read_verdict read_age_judge(struct read_age *age, const struct session *session);
+// Whether the attempt has waited too long to ignore the removals that came meanwhile. A read that
+// is merely large has not.
+bool read_age_is_over_limit(const struct read_age *age, const struct session *session);
+
+// Judges the attempt, and counts its repeat. Only the removals that concern the filter count; NULL
+// means all of them.
+enum read_verdict read_age_judge(struct read_age *age, const struct session *session,
+                                 const struct filter *filter);

@@ -171,9 +171,26 @@ int range_reader_take(struct range_reader *reader, struct resp_call *call,
     return range_reader_submit(reader, call);
 }
 
-int range_judge_age(struct read_age *age, struct resp_call *call)
+static enum read_verdict judge_key(struct read_age *age, struct resp_call *call, struct bytes key)
 {
-    enum read_verdict verdict = read_age_judge(age, call->resp->session);
+    const struct filter_entry entry = {.text = key, .is_exact = true};
+    struct filter *filter = NULL;
+    struct reason reason;
+    bool has_filter = filter_new(&entry, 1, &filter, &reason) == 0;
+    enum read_verdict verdict =
+        read_age_judge(age, call->resp->session, has_filter ? filter : NULL);
+    filter_unref(filter);
+    return verdict;
+}
+
+int range_judge_age(struct read_age *age, struct resp_call *call, const struct bytes *keys,
+                    uint32_t keys_count)
+{
+    enum read_verdict verdict = READ_IS_FRESH;
+    bool is_old = read_age_is_over_limit(age, call->resp->session);
+    for (uint32_t i = 0; is_old && verdict == READ_IS_FRESH && i < keys_count; i++) {
+        verdict = judge_key(age, call, keys[i]);
+    }
     if (verdict == READ_IS_FRESH) {
         return RANGE_READY;
     }

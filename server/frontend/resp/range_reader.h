@@ -45,6 +45,7 @@ int range_reader_submit(struct range_reader *reader, struct resp_call *call) MUS
 int range_reader_take(struct range_reader *reader, struct resp_call *call,
                       const struct session_item *item) MUST_CHECK;
 
-// Judges the ranges that a call has read since read_age_begin. Returns RANGE_READY if they may be
+// Judges what a call has read of these keys since read_age_begin. Returns RANGE_READY if it may be
 // sent, RANGE_TOO_OLD after it has cleared the reply for another attempt, or RESP_DONE.
-int range_judge_age(struct read_age *age, struct resp_call *call) MUST_CHECK;
+int range_judge_age(struct read_age *age, struct resp_call *call, const struct bytes *keys,
+                    uint32_t keys_count) MUST_CHECK;

@@ -99,7 +99,9 @@ static int take_stream(struct resp_call *call, uint32_t tag, const struct sessio
         return outcome == KEY_GROUPS_READY ? answer_stream(call) : outcome;
     }
     int outcome = range_reader_take(&info->reader, call, item);
-    outcome = outcome == RANGE_READY ? range_judge_age(&info->age, call) : outcome;
+    if (outcome == RANGE_READY) {
+        outcome = range_judge_age(&info->age, call, &info->reader.query.key, 1);
+    }
     if (outcome == RANGE_TOO_OLD) {
         info->step = READING_FIRST;
         return run_stream(call);

@@ -59,7 +59,9 @@ static int take_range(struct resp_call *call, uint32_t tag, const struct session
     struct xrange *xrange = call->state;
     struct range_reader *reader = &xrange->reader;
     int outcome = range_reader_take(reader, call, item);
-    outcome = outcome == RANGE_READY ? range_judge_age(&xrange->age, call) : outcome;
+    if (outcome == RANGE_READY) {
+        outcome = range_judge_age(&xrange->age, call, &reader->query.key, 1);
+    }
     if (outcome != RANGE_READY) {
         return outcome == RANGE_TOO_OLD ? begin_range(call, reader->query) : outcome;
     }

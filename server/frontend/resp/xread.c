@@ -227,7 +227,9 @@ static int take_of_pass(struct resp_call *call, const struct session_item *item)
     if (next < xread->options.keys_count && resp_reply_length(&call->reply) < 2 * REPLY_BYTES) {
         return begin_reading(call, next);
     }
-    outcome = xread->answered_count > 0 ? range_judge_age(&xread->age, call) : RANGE_READY;
+    if (xread->answered_count > 0) {
+        outcome = range_judge_age(&xread->age, call, xread->options.keys, xread->key + 1);
+    }
     if (outcome != RANGE_READY) {
         return outcome == RANGE_TOO_OLD ? begin_pass(call) : outcome;
     }

@@ -17,7 +17,7 @@ static struct client client;
 static struct fixture_peer causes;
 static struct fixture_peer values;
 static uint16_t values_actor;
-static uint64_t kept_count; // of the values
+static uint64_t kept_count; // of the values; 0: new values remove nothing
 
 // Value N has the counter 10 * N + 5, its removal the next one, and its cause 10 * N.
 static uint64_t counter_of(uint64_t value)
@@ -77,15 +77,16 @@ static void store_value(uint64_t value)
 {
     const struct event event = {.name = bytes_of_text("/a"), .data = bytes_of_text("data")};
     const struct event_number number = {.number = value, .time_ms = 1};
+    const bool removes = value > 1 && kept_count > 0;
     struct chunk_header header = {
-        .actor = values_actor, .first = counter_of(value), .open = value > 1};
+        .actor = values_actor, .first = counter_of(value), .open = removes};
     struct buffer chunks = {0}, body = {0};
     ck_assert_int_eq(values_actor == PLAIN_ACTOR
                          ? event_append_plain(&body, event.name, event.data)
                          : event_append_numbered(&body, &event, &number, NULL),
                      0);
     add_chunk(&chunks, &values, header, &body);
-    if (value > 1) {
+    if (removes) {
         encode_removal(value, &body);
         header = (struct chunk_header){
             .actor = values_actor, .first = header.first + 1, .flags = CHUNK_HAS_SYSTEM};
@@ -313,33 +314,111 @@ static void receive_text(struct frontend *frontend, char *text, size_t size)
     }
 }
 
-START_TEST(a_redis_read_omits_an_entry_that_was_trimmed_a_second_ago)
+static const char *const REDIS_READS[] = {
+    "*4\r\n$6\r\nXRANGE\r\n$2\r\n/a\r\n$1\r\n-\r\n$1\r\n+\r\n",
+    "*4\r\n$9\r\nXREVRANGE\r\n$2\r\n/a\r\n$1\r\n+\r\n$1\r\n-\r\n",
+    "*4\r\n$5\r\nXREAD\r\n$7\r\nSTREAMS\r\n$2\r\n/a\r\n$1\r\n0\r\n",
+    "*6\r\n$5\r\nXREAD\r\n$7\r\nSTREAMS\r\n$2\r\n/b\r\n$2\r\n/a\r\n$1\r\n0\r\n$1\r\n0\r\n",
+};
+
+// Sends the command on a new connection, and checks that it waits.
+static struct frontend *await_redis_read(const char *command)
 {
-    static const char *const COMMANDS[] = {
-        "*4\r\n$6\r\nXRANGE\r\n$2\r\n/a\r\n$1\r\n-\r\n$1\r\n+\r\n",
-        "*4\r\n$9\r\nXREVRANGE\r\n$2\r\n/a\r\n$1\r\n+\r\n$1\r\n-\r\n",
-        "*4\r\n$5\r\nXREAD\r\n$7\r\nSTREAMS\r\n$2\r\n/a\r\n$1\r\n0\r\n",
-    };
-    struct resp_shared shared = {.budget_bytes = SIZE_MAX};
-    struct resp_settings settings = {.shared = &shared};
-    struct frontend *frontend;
-    char text[512] = "";
-    size_t taken, wanted;
-    begin(BY_TRIM);
+    static struct resp_shared shared = {.budget_bytes = SIZE_MAX};
+    static struct resp_settings settings = {.shared = &shared};
     const struct frontend_config config = {
         .service = fixture.service, .peer_name = "test", .is_local = true, .settings = &settings};
+    struct frontend *frontend;
+    char text[8] = "";
+    size_t taken, wanted;
     ck_assert_int_eq(FRONTEND_RESP.open(&config, &frontend), 0);
     ck_assert_int_ge(
-        FRONTEND_RESP.feed(frontend, bytes_of_text(COMMANDS[_i]), fixture.now, &taken, &wanted), 0);
+        FRONTEND_RESP.feed(frontend, bytes_of_text(command), fixture.now, &taken, &wanted), 0);
     receive_text(frontend, text, sizeof text);
     ck_assert_str_eq(text, "");
+    return frontend;
+}
+
+START_TEST(a_redis_read_omits_an_entry_that_was_trimmed_a_second_ago)
+{
+    char text[1024] = "";
+    begin(BY_TRIM);
+    struct frontend *frontend = await_redis_read(REDIS_READS[_i]);
     store_value(3);
     node_pass_ms(&fixture, 1000);
     supply_cause(2);
     supply_cause(3);
     receive_text(frontend, text, sizeof text);
-    ck_assert_msg(strstr(text, "\n1-3\r") && !strstr(text, "\n1-2\r"), "the reply: %s", text);
+    ck_assert_msg(strstr(text, "\n1-3\r\n*") && !strstr(text, "\n1-2\r\n*"), "reply: %s", text);
     FRONTEND_RESP.close(frontend);
+    end();
+}
+END_TEST
+
+// The node stays one value behind for a second, while events of another namespace are removed.
+static void lag_beside_removal(uint64_t value)
+{
+    kept_count = 0;
+    store_value(value + 1);
+    (void)fixture_remove_held(&fixture.log, "/cause");
+    node_pass_ms(&fixture, 1000);
+    supply_cause(value);
+}
+
+START_TEST(a_page_is_not_repeated_for_a_removal_of_another_namespace)
+{
+    begin(BY_TRIM);
+    await_value(REQUEST_PAGE);
+    lag_beside_removal(2);
+    expect_only(&answer()->events, counter_of(2));
+    end();
+}
+END_TEST
+
+START_TEST(a_redis_read_is_not_repeated_for_a_removal_of_another_key)
+{
+    char text[1024] = "";
+    begin(BY_TRIM);
+    struct frontend *frontend = await_redis_read(REDIS_READS[_i]);
+    for (uint64_t value = 2; value < 50 && text[0] == '\0'; value++) {
+        lag_beside_removal(value);
+        receive_text(frontend, text, sizeof text);
+    }
+    ck_assert_msg(strstr(text, "\n1-2\r\n*"), "reply: %s", text);
+    FRONTEND_RESP.close(frontend);
+    end();
+}
+END_TEST
+
+// The page finds its newest number erased, and keeps its view while it looks for an older one.
+START_TEST(a_backward_page_counts_all_waits_of_its_view)
+{
+    begin(BY_TRIM);
+    kept_count = 0;
+    store_value(3);
+    supply_cause(2);
+    supply_cause(3);
+    struct removal removal = {.names = {bytes_of_text("/a"), true}};
+    ck_assert_int_eq(position_add(&removal.position, values_actor, counter_of(3), counter_of(3)),
+                     0);
+    (void)fixture_remove(&fixture.log, &removal);
+    removal_deinit(&removal);
+    store_value(4);
+    client_run(&client);
+    struct request request = {.kind = REQUEST_PAGE, .id = ID};
+    request.page =
+        (struct request_page){.name = bytes_of_text("/a"), .first = 1, .last = 3, .events_max = 1};
+    client_submit(&client, &request);
+    client_run(&client);
+    kept_count = 1;
+    store_value(5);
+    for (uint64_t value = 4; value <= 5; value++) {
+        ck_assert_ptr_null(client_answer(&client, ID));
+        node_pass_ms(&fixture, 600);
+        supply_cause(value);
+        client_run(&client);
+    }
+    ck_assert_uint_eq(answer()->code + answer()->events.count, 0);
     end();
 }
 END_TEST
@@ -457,7 +536,10 @@ int main(void)
     suite_add_loop(suite, an_erasure_counts_although_the_next_value_is_held_back, 0, 2);
     suite_add_loop(suite, a_query_omits_a_value_that_was_trimmed_a_second_ago, 0, 3);
     suite_add_loop(suite, a_query_fails_if_its_values_are_trimmed_during_each_long_wait, 0, 3);
-    suite_add_loop(suite, a_redis_read_omits_an_entry_that_was_trimmed_a_second_ago, 0, 3);
+    suite_add_loop(suite, a_redis_read_omits_an_entry_that_was_trimmed_a_second_ago, 0, 4);
+    suite_add(suite, a_page_is_not_repeated_for_a_removal_of_another_namespace);
+    suite_add_loop(suite, a_redis_read_is_not_repeated_for_a_removal_of_another_key, 0, 4);
+    suite_add(suite, a_backward_page_counts_all_waits_of_its_view);
     suite_add_loop(suite, a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited, 0,
                    WRITERS_COUNT);
     suite_add_loop(suite, a_query_does_not_chase_values_that_are_always_held_back, 0,
