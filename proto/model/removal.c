@@ -210,7 +210,10 @@ bool removal_cut(struct removal *removal, struct event_id last)
 {
     bool is_cut = position_cut(&removal->position, last);
     if (is_cut) {
-        removal->details = (struct bytes){0}; // they may name events that are cut off
+        // The old details may name events that are cut off. Without any details, the position of
+        // one name would claim to end at an event of that name.
+        bool is_vague = removal->names.is_exact && removal->trimmed.length == 0;
+        removal->details = is_vague ? details_incomplete() : (struct bytes){0};
     }
     return is_cut;
 }

@@ -11,6 +11,12 @@ int details_begin(struct buffer *out, uint8_t flags)
     return buffer_append(out, bytes_of(head, sizeof head));
 }
 
+struct bytes details_incomplete(void)
+{
+    static const uint8_t HEAD[DETAILS_HEAD_LENGTH] = {DETAILS_VERSION, 0};
+    return bytes_of(HEAD, sizeof HEAD);
+}
+
 int details_add(struct buffer *out, const struct detail *detail)
 {
     assert(out->length >= DETAILS_HEAD_LENGTH && detail->name.length <= NAMESPACE_BYTES_MAX);

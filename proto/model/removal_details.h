@@ -38,6 +38,9 @@ enum { DETAILS_HEAD_LENGTH = 2, DETAIL_HEAD_LENGTH = 21 };
 // Begins details in an empty buffer. `flags` has bits of enum details_flag. ERR_MEMORY.
 int details_begin(struct buffer *out, uint8_t flags) MUST_CHECK;
 
+// Returns static details that only say that the removal's events are not known.
+struct bytes details_incomplete(void);
+
 // Appends an entry. ERR_MEMORY.
 int details_add(struct buffer *out, const struct detail *detail) MUST_CHECK;
 

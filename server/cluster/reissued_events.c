@@ -107,23 +107,6 @@ static int copy_sealed_removal(const struct removal *removal, struct bytes origi
     return err == 0 && has_room ? details_add(out, &detail) : err;
 }
 
-// On the other nodes the ids of a branch name other events, so the copy must not keep them. A cut
-// position may end at an event of another name. Incomplete details say so, because readers would
-// otherwise be told for certain that they have lost that event.
-static int copy_branch_removal(const struct reissue *reissue, struct removal *removal,
-                               struct buffer *out)
-{
-    bool is_cut = removal_cut(removal, (struct event_id){reissue->above, reissue->actor});
-    __attribute__((cleanup(buffer_deinit))) struct buffer details = {0};
-    if (is_cut && removal->names.is_exact && removal->trimmed.length == 0) {
-        if (details_begin(&details, 0)) {
-            return ERR_MEMORY;
-        }
-        removal->details = buffer_bytes(&details);
-    }
-    return removal_encode(removal, out);
-}
-
 static int append_removal(struct reissue *reissue, const struct event *event, struct event_id id)
 {
     struct removal removal;
@@ -140,7 +123,9 @@ static int append_removal(struct reissue *reissue, const struct event *event, st
     if (reissue->is_shared) {
         err = copy_sealed_removal(&removal, event->data, id, &data);
     } else {
-        err = copy_branch_removal(reissue, &removal, &data);
+        // On the other nodes the ids of a branch name other events, so the copy must not keep them.
+        (void)removal_cut(&removal, (struct event_id){reissue->above, reissue->actor});
+        err = removal_encode(&removal, &data);
     }
     if (err == 0) {
         err = event_append_plain(&reissue->events, event->name, buffer_bytes(&data));

@@ -358,6 +358,34 @@ START_TEST(an_unconfirmed_event_does_not_count_as_the_awaited_removal)
 }
 END_TEST
 
+// Another member's expiry ends at the event 50.1 of the other history. This log spares its own.
+START_TEST(an_expiry_that_is_cut_at_a_fork_gives_no_certain_notice)
+{
+    begin(FEATURE_GONE);
+    spare_own_events(true);
+    struct removal removal = {.names = {bytes_of_text("/other"), true}, .due_ms = 1};
+    struct chunk_header header = {.actor = 2, .first = 200, .count = 1, .flags = CHUNK_HAS_SYSTEM};
+    struct buffer data = {0}, body = {0}, chunk = {0};
+    ck_assert_int_eq(position_add(&removal.position, 1, 1, 50), 0);
+    ck_assert_int_eq(removal_encode(&removal, &data), 0);
+    ck_assert_int_eq(
+        event_append_plain(&body, bytes_of_text(REMOVALS_NAMESPACE), buffer_bytes(&data)), 0);
+    ck_assert_int_eq(chunk_append(&chunk, &header, buffer_bytes(&body), NULL), 0);
+    struct append append = {.kind = APPEND_CHUNKS, .bytes = buffer_bytes(&chunk)};
+    ck_assert_int_eq(fixture_submit(&fixture.log, &append), 0);
+    node_settle(&fixture);
+    const struct stream *stream = subscribe_at_empty_cursor(1, "/other");
+    client_run(&client);
+    ck_assert_uint_eq(stream->gone_count, 1);
+    ck_assert(stream->gone_flags & GONE_MAYBE);
+    removal_deinit(&removal);
+    buffer_deinit(&data);
+    buffer_deinit(&body);
+    buffer_deinit(&chunk);
+    end();
+}
+END_TEST
+
 // With a fresh start, and with a notice. A subscription that is past the removal needs no mark.
 START_TEST(stable_order_tells_the_end_of_a_round_before_it_leaves_out_events)
 {
@@ -406,6 +434,7 @@ int main(void)
     suite_add(suite, a_notice_waits_until_the_reader_can_account_for_it);
     suite_add(suite, a_reader_awaits_the_successors_of_replaced_removals_for_five_seconds);
     suite_add(suite, an_unconfirmed_event_does_not_count_as_the_awaited_removal);
+    suite_add(suite, an_expiry_that_is_cut_at_a_fork_gives_no_certain_notice);
     suite_add(suite, stable_order_tells_the_end_of_a_round_before_it_leaves_out_events);
     return check_main(suite);
 }
