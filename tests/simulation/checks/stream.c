@@ -323,6 +323,21 @@ void stream_check_end(struct stream *stream)
     }
 }
 
+// Whether a chunk between two events of one produce, or the chunk of the later one, was given up. A
+// node's log may end right before such a chunk.
+static bool is_cut_between(struct world *world, uint16_t actor, const struct history_event *earlier,
+                           const struct history_event *later)
+{
+    const struct history_strand *strand = history_strand(&world->history, actor);
+    for (const struct history_event *event = earlier + 1; event <= later; event++) {
+        if (history_chunk_of(strand, (uint32_t)(event - strand->events))->is_lost) {
+            exception_note(world, EXCEPTION_PRODUCE_CUT);
+            return true;
+        }
+    }
+    return false;
+}
+
 void stream_check_safe(struct stream *stream)
 {
     for (uint32_t i = 0; i < stream->since_safe.count; i++) {
@@ -332,7 +347,8 @@ void stream_check_safe(struct stream *stream)
         const struct history_event *due = last ? stream_due(stream, id.actor) : NULL;
         // A produce that was sent again may be stored twice, with different first counters.
         if (due && due->produce == last->produce &&
-            due->counter - due->place == last->counter - last->place) {
+            due->counter - due->place == last->counter - last->place &&
+            !is_cut_between(stream->world, id.actor, last, due)) {
             world_violation(stream->world, "atomic",
                             "%s at m%u gets a safe point between the events %" PRIu64
                             ".%u and %" PRIu64 ".%u of one produce or transaction",
