@@ -306,7 +306,7 @@ static bool must_have_heard(const struct machine *writer, const struct known_pol
 {
     const struct history_strand *strand = writer->world->history.strands[known->id.actor];
     if (known->chunk == UINT32_MAX || strand->chunks[known->chunk].is_lost ||
-        (strand->is_sealed && known->id.counter > strand->seal) ||
+        (strand->is_retired && known->id.counter > strand->seal) ||
         branch_lacks(writer, known->id)) {
         return false;
     }
