@@ -292,6 +292,21 @@ static bool knew_all(const struct removal_book *book, const struct machine *writ
     return writer->frozen_until.ns < before_ns;
 }
 
+// Whether it is the copy of a removal whose event was given up. The copy has the sources of the
+// original, which include neither the original nor other members' copies.
+static bool repeats_lost_removal(const struct removal_book *book, const struct known_removal *copy)
+{
+    for (uint32_t i = 0; i < book->removals_count; i++) {
+        const struct known_removal *known = &book->removals[i];
+        if (!known->is_loss && !known->is_on_branch && known->names == copy->names &&
+            position_equal(&known->removal.position, &copy->removal.position) &&
+            history_is_lost(&book->world->history, known->id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // A member names only the newest removal of each actor with its holes.
 bool removal_book_may_have_skipped(const struct removal_book *book, unsigned machine)
 {
@@ -368,7 +383,7 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     known.had_doubts = known.removal.is_erasure && known.has_sources &&
                        removal_book_may_have_skipped(book, writer->index);
     known.branch_actor = writer->branch ? writer->branch_actor : 0;
-    known.writer_knew_all = knew_all(book, writer);
+    known.writer_knew_all = knew_all(book, writer) && !repeats_lost_removal(book, &known);
     if (known.removal.due_ms != 0 && known.has_sources) {
         world_note(book->world, RARE_LISTS_SUMMARISED);
     }
