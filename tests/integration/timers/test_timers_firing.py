@@ -188,7 +188,8 @@ def one_fast_clock_fires_nothing(folder):
         nodes = leader_and_followers(cluster)
         later = set_timers(nodes[0], ["30m"])
         probes = []
-        for node in nodes:
+        # One follower only: until its next heartbeat, the leader still counts its clock as fast.
+        for node in nodes[:2]:
             move_clocks([node], HOUR)
             wait_until(lambda fast=node: fast.has_alarm("clock_skew"), "the alarm", PATIENCE)
             probes += set_timers(node, ["100ms"])
