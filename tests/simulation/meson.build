@@ -198,6 +198,27 @@ test(
 )
 
 test(
+  'safe point before the lost rest of a produce',
+  simulation,
+  args: ['--forgetting', '--seed', '37000065'],
+  suite: 'simulation',
+)
+
+test(
+  'told policy after the seal of its writer',
+  simulation,
+  args: ['--forgetting', '--seed', '37002548'],
+  suite: 'simulation',
+)
+
+test(
+  'notice for the copy of a lost removal',
+  simulation,
+  args: ['--forgetting', '--seed', '37003985'],
+  suite: 'simulation',
+)
+
+test(
   'expired events around an unfinished one',
   simulation,
   args: ['--forgetting', '--seed', '13000456'],
