@@ -198,6 +198,13 @@ test(
 )
 
 test(
+  'timers that fall due for minutes behind a slow clock',
+  simulation,
+  args: ['--timers', '--seed', '39000921'],
+  suite: 'simulation',
+)
+
+test(
   'safe point before the lost rest of a produce',
   simulation,
   args: ['--forgetting', '--seed', '37000065'],

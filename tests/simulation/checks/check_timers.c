@@ -209,10 +209,15 @@ static uint64_t lowest_clock_ms(const struct world *world)
     return world_true_ms(world, world->schedule.now) + (uint64_t)offset_ms;
 }
 
-static uint32_t find_due_soon(const struct world *world)
+static uint64_t soon_ms(const struct world *world)
+{
+    return lowest_clock_ms(world) + TIMER_DELAY_MS_MAX;
+}
+
+// Returns a timer that is due by `until_ms` and still waits, or UINT32_MAX.
+static uint32_t find_waiting(const struct world *world, uint64_t until_ms)
 {
     const struct timer_book *book = &world->timers;
-    uint64_t until_ms = lowest_clock_ms(world) + TIMER_DELAY_MS_MAX;
     for (uint32_t i = 0; i < book->events_count; i++) {
         if (is_timer(book, i) && book->events[i].due_ms <= until_ms &&
             !timer_book_find_ending(book, i, witness_of(world)) &&
@@ -226,16 +231,25 @@ static uint32_t find_due_soon(const struct world *world)
 
 static bool have_all_fired(struct world *world)
 {
-    return timer_client_is_idle(world->timer_client) && find_due_soon(world) == UINT32_MAX;
+    return timer_client_is_idle(world->timer_client) &&
+           find_waiting(world, soon_ms(world)) == UINT32_MAX;
 }
 
+// If one clock is minutes behind the others, more timers fall due during the wait. A round judges
+// the timers that were due soon when it began, and the next round judges the others.
 bool timers_await_firings(struct world *world)
 {
-    if (world_pass_until(world, have_all_fired, FIRING_MS, POLL_MS) < 0 &&
-        find_due_soon(world) != UINT32_MAX) {
-        timer_book_complain(&world->timers, find_due_soon(world),
-                            "has not fired %d ms after all was healed", FIRING_MS);
-    }
+    do {
+        uint64_t until_ms = soon_ms(world);
+        if (world_pass_until(world, have_all_fired, FIRING_MS, POLL_MS) >= 0) {
+            break;
+        }
+        uint32_t late = find_waiting(world, until_ms);
+        if (late != UINT32_MAX) {
+            timer_book_complain(&world->timers, late, "has not fired %d ms after all was healed",
+                                FIRING_MS);
+        }
+    } while (!world->violation.check && find_waiting(world, soon_ms(world)) != UINT32_MAX);
     return !world->violation.check;
 }
 
