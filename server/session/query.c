@@ -85,6 +85,8 @@ static void query_launch(struct query *query)
 {
     if (query->read.kind != READ_ROWS) {
         query_pin_view(query);
+    } else if (query->kind == REQUEST_PAGE && query->page.fixed_serial == 0) {
+        read_age_begin(&query->age, query->session); // the page takes its view from these rows
     }
     session_launched(query->session);
     service_read(query->session->service, &query->read, READ_OF_QUERY);

@@ -26,7 +26,7 @@ struct query {
     uint64_t trim_serial;   // the newest serial when it began to wait for a held-back trim, or 0
     uint32_t waits_count;   // for such trims
     bool began_during_trim; // such a trim was held back when the bounds were set
-    struct read_age age;    // since the bounds were set
+    struct read_age age;    // of its view
     bool is_too_old;        // its waits for held-back events require a new read
     struct instant waits_since;
     union {

@@ -423,6 +423,30 @@ START_TEST(a_backward_page_counts_all_waits_of_its_view)
 }
 END_TEST
 
+// The page looks up the version and then its window. Each lookup waits 600 ms, and has a new view.
+START_TEST(a_backward_page_does_not_count_the_waits_of_an_earlier_view)
+{
+    begin(BY_TRIM);
+    kept_count = 2;
+    store_value(3);
+    supply_cause(2);
+    struct request request = {.kind = REQUEST_PAGE, .id = ID};
+    request.page = (struct request_page){.name = bytes_of_text("/a"), .events_max = 1};
+    client_run(&client);
+    client_submit(&client, &request);
+    client_run(&client);
+    for (uint64_t value = 3; value <= 4; value++) {
+        ck_assert_ptr_null(client_answer(&client, ID));
+        store_value(value + 1);
+        node_pass_ms(&fixture, 600);
+        supply_cause(value);
+        client_run(&client);
+    }
+    expect_only(&answer()->events, counter_of(3));
+    end();
+}
+END_TEST
+
 START_TEST(a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited)
 {
     begin(_i);
@@ -540,6 +564,7 @@ int main(void)
     suite_add(suite, a_page_is_not_repeated_for_a_removal_of_another_namespace);
     suite_add_loop(suite, a_redis_read_is_not_repeated_for_a_removal_of_another_key, 0, 4);
     suite_add(suite, a_backward_page_counts_all_waits_of_its_view);
+    suite_add(suite, a_backward_page_does_not_count_the_waits_of_an_earlier_view);
     suite_add_loop(suite, a_fresh_replay_is_not_told_of_a_removal_that_came_while_it_waited, 0,
                    WRITERS_COUNT);
     suite_add_loop(suite, a_query_does_not_chase_values_that_are_always_held_back, 0,
