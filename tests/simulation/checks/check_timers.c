@@ -235,21 +235,28 @@ static bool have_all_fired(struct world *world)
            find_waiting(world, soon_ms(world)) == UINT32_MAX;
 }
 
-// If one clock is minutes behind the others, more timers fall due during the wait. A round judges
-// the timers that were due soon when it began, and the next round judges the others.
+// Returns a timer that has been due soon for FIRING_MS and still waits, or UINT32_MAX.
+static uint32_t find_late(const struct world *world)
+{
+    return soon_ms(world) > FIRING_MS ? find_waiting(world, soon_ms(world) - FIRING_MS)
+                                      : UINT32_MAX;
+}
+
+// If one clock is minutes behind the others, more timers fall due during the wait. Each of them
+// gets the same time to fire.
 bool timers_await_firings(struct world *world)
 {
-    do {
-        uint64_t until_ms = soon_ms(world);
-        if (world_pass_until(world, have_all_fired, FIRING_MS, POLL_MS) >= 0) {
-            break;
+    if (world_pass_until(world, have_all_fired, FIRING_MS, POLL_MS) >= 0) {
+        return !world->violation.check;
+    }
+    while (!world->violation.check && find_waiting(world, soon_ms(world)) != UINT32_MAX) {
+        if (find_late(world) != UINT32_MAX) {
+            timer_book_complain(&world->timers, find_late(world),
+                                "has not fired %d ms after all was healed", FIRING_MS);
+        } else {
+            world_pass(world, POLL_MS);
         }
-        uint32_t late = find_waiting(world, until_ms);
-        if (late != UINT32_MAX) {
-            timer_book_complain(&world->timers, late, "has not fired %d ms after all was healed",
-                                FIRING_MS);
-        }
-    } while (!world->violation.check && find_waiting(world, soon_ms(world)) != UINT32_MAX);
+    }
     return !world->violation.check;
 }
 
