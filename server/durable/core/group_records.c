@@ -193,7 +193,7 @@ static bool is_replaced(const struct segment *segment, const struct group_record
         return !is_behind(record, &own);
     }
     // A claim adds no attempt, so only its time shows that a reservation is the later one.
-    bool is_reserved_again = own.ending == 0 && record->ending == 0 &&
+    bool is_reserved_again = ((own.ending | record->ending) & ~TAIL_SUSPECT) == 0 &&
                              record->attempts == own.attempts && record->due.ns > own.due.ns;
     return is_behind(&own, record) || record->attempts > own.attempts || is_reserved_again;
 }

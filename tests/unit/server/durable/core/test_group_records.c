@@ -1,5 +1,6 @@
 // A group records attempts, delays and leases, and another group goes on from these records.
 
+#include "proto/model/checkpoint_tail.h"
 #include "tests/unit/server/durable/core/group_fixture.h"
 
 enum { HOLDER = 1, OTHER = 2, RECORDS_MAX = 8 };
@@ -427,6 +428,30 @@ START_TEST(a_later_reservation_of_the_same_attempt_replaces_one_that_has_ended)
 }
 END_TEST
 
+START_TEST(a_later_reservation_replaces_the_ended_one_of_a_suspect)
+{
+    group_begin(&fixture, "");
+    join(&fixture, OTHER, 1);
+    offer(&fixture, 1, 1, 1);
+    (void)group_does(&fixture);
+    group_leave(fixture.group, OTHER, GROUP_LOST, fixture.now);
+    join(&fixture, MOVER, 1);
+    ck_assert_str_eq(group_does(&fixture), "3<1.1#2");
+    ck_assert_uint_eq(extend_first(MOVER), 1);
+    group_reserve(fixture.group, MOVER, false, fixture.now);
+    group_leave(fixture.group, MOVER, GROUP_MOVED, fixture.now);
+    ck_assert_uint_eq(record_all(), 1);
+    ck_assert_uint_eq(records[0].ending, TAIL_SUSPECT);
+    wait_ms(&fixture, 60000);
+    (void)group_does(&fixture);
+    records[0].ending = 0; // the claim at the other coordinator has ended the suspicion
+    records[0].due = instant_add(fixture.now, duration_ms(30000));
+    inherit_all();
+    join(&fixture, OTHER, 1);
+    ck_assert_str_eq(group_does(&fixture), "");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/group_records");
@@ -465,5 +490,7 @@ int main(void)
                     teardown);
     suite_add_story(suite, a_later_reservation_of_the_same_attempt_replaces_one_that_has_ended,
                     setup, teardown);
+    suite_add_story(suite, a_later_reservation_replaces_the_ended_one_of_a_suspect, setup,
+                    teardown);
     return check_main(suite);
 }
