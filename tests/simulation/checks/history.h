@@ -93,7 +93,7 @@ struct history_chunk {
     uint32_t format;         // of its owner, when that published it
     uint32_t machines;       // that did
     uint16_t given_up_by;    // a bit for each machine that may show its effects without it
-    uint16_t overtaken_at;   // the same for the machines that have only relayed it
+    uint16_t overtaken_at;   // the same for the machines that have only relayed it or an effect
     bool was_cut_off;        // a machine held it, and then started without it on the same disk
 };
 
