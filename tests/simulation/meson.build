@@ -160,6 +160,7 @@ simulated_seeds = {
   'extra links to the coordinator': '29000644..29000644',
   'relayed job before a crash': '30000092..30000092',
   'relayed job after the wait for a backlog': '33001392..33001392',
+  'a holder leaves before the acknowledgement': '60000687..60000687',
   'job of a reset that a seal takes back': '54001584..54001584',
 }
 foreach name, seeds : simulated_seeds

@@ -65,17 +65,20 @@ static bool take_outstanding(struct producer *producer, uint32_t number, struct 
     return false;
 }
 
-// How many machines hold the event, or may have held it before their disks were lost or rotted.
-static unsigned holders(const struct world *world, struct event_id id, bool is_on_branch)
+// How many machines hold the event, or may have held it before their disks were lost or rotted,
+// or before they left. A member that leaves takes its copy along, also while its report travels.
+static unsigned holders(const struct world *world, struct event_id id,
+                        const struct history_produce *produce)
 {
     unsigned count = 0;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
         uint32_t held = id.actor < machine->held_capacity ? machine->held[id.actor] : 0;
         const struct history_strand *strand = branch_strand(machine, id.actor);
-        bool is_held = held > 0 && branch_lacks(machine, id) == is_on_branch &&
+        bool is_held = held > 0 && branch_lacks(machine, id) == produce->is_on_branch &&
                        strand->chunks[held - 1].last >= id.counter;
-        count += is_held || machine->is_rotten ? 1 : machine->disk_life;
+        bool has_left = machine->disk_life == 0 && machine->replaced_ns > produce->sent_ns;
+        count += is_held || machine->is_rotten || has_left ? 1 : machine->disk_life;
     }
     return count;
 }
@@ -99,7 +102,7 @@ static void check_acked(struct world *world, uint32_t number, const struct reply
     }
     struct event_id last = {.counter = told->first.counter + told->count - 1,
                             .actor = told->first.actor};
-    unsigned holding = holders(world, last, produce->is_on_branch);
+    unsigned holding = holders(world, last, produce);
     bool may_be_replaced = // since it was said
         world->options.wiped_disks || world->options.old_disks || world->options.leaves;
     if (told->nodes_durable > 1 && !may_be_replaced && holding < told->nodes_durable) {
