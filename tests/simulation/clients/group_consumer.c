@@ -98,6 +98,9 @@ static void hold(struct group_consumer *consumer, struct ledger_place place, uin
     int64_t wait_ms = consumer->ledger->definition.ack_wait_ms;
     bool is_long = knows_extend(consumer) && !consumer->is_settled && chance(consumer, 8);
     int64_t until_ns = is_long ? now_ns + between(consumer, 1000, 5 * wait_ms) * 1000000 : 0;
+    if (words_holds(consumer, place)) {
+        group_consumer_note_silence(consumer); // the time of its earlier delivery is dropped below
+    }
     uint32_t left = 0;
     for (uint32_t i = 0; i < consumer->held_count; i++) { // it has come again
         const struct held *held = &consumer->held[i];
