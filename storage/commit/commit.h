@@ -58,6 +58,7 @@ struct commit {
     struct duration last_sync; // of the running commit, or 0; belongs to the thread with the turn
     atomic_int_fast64_t slow_syncs_us;  // the sum of the latest syncs, as far as all were slow
     atomic_int_fast64_t slow_synced_us; // monotonic: when the last of them ended
+    const struct instant *virtual_now;  // replaces the monotonic clock for these times, or NULL
 
     struct { // appends on their way to the next commit
         pthread_mutex_t lock;
@@ -96,6 +97,13 @@ static inline void commit_begin_reading(struct store *store)
         store->commit->is_reading = true;
     }
 }
+
+// --- commit_turn.c: the times that store_commit_ms and store_is_disk_slow report ----------------
+
+void commit_note_begin(struct store *store);
+
+// `sync` is 0 if the commit did not sync.
+void commit_note_end(struct store *store, struct duration sync);
 
 // --- commit_build.c: events and chunks. 0, or ERR_*, which fails the whole commit --------------
 

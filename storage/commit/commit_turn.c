@@ -55,33 +55,45 @@ enum {
     SLOW_REMEMBERED_US = 15000 * 1000, // an idle node has no quick sync that would clear the state
 };
 
+static int64_t monotonic_us(const struct store *store)
+{
+    const struct instant *now = store->commit->virtual_now;
+    return now ? now->ns / 1000 : clock_us(CLOCK_MONOTONIC);
+}
+
 static int64_t recent_slow_syncs_us(struct store *store, int64_t now_us)
 {
     bool is_recent = now_us - atomic_load(&store->commit->slow_synced_us) < SLOW_REMEMBERED_US;
     return is_recent ? atomic_load(&store->commit->slow_syncs_us) : 0;
 }
 
-static void note_sync(struct store *store, int64_t begun_us)
+void commit_note_begin(struct store *store)
 {
-    int64_t sync_us = store->commit->last_sync.ns / 1000;
+    atomic_store(&store->commit->commit_since_us, monotonic_us(store));
+}
+
+void commit_note_end(struct store *store, struct duration sync)
+{
+    int64_t begun_us = atomic_load(&store->commit->commit_since_us);
+    int64_t sync_us = sync.ns / 1000;
     if (sync_us >= SLOW_SYNC_US) {
         atomic_store(&store->commit->slow_syncs_us,
                      recent_slow_syncs_us(store, begun_us) + sync_us);
-        atomic_store(&store->commit->slow_synced_us, clock_us(CLOCK_MONOTONIC));
-    } else if (store->commit->last_sync.ns > 0) {
+        atomic_store(&store->commit->slow_synced_us, monotonic_us(store));
+    } else if (sync.ns > 0) {
         atomic_store(&store->commit->slow_syncs_us, 0);
     }
+    atomic_store(&store->commit->commit_since_us, 0);
 }
 
 bool store_run_commit(struct store *store)
 {
-    int64_t begun_us = clock_us(CLOCK_MONOTONIC);
-    atomic_store(&store->commit->commit_since_us, begun_us);
+    commit_note_begin(store);
+    int64_t begun_us = atomic_load(&store->commit->commit_since_us);
     store->commit->last_sync = (struct duration){0};
     bool has_worked = store_step_commit(store, (uint64_t)clock_us(CLOCK_REALTIME) / 1000);
-    note_sync(store, begun_us);
-    atomic_store(&store->commit->commit_since_us, 0);
-    bool was_quick = clock_us(CLOCK_MONOTONIC) - begun_us <= QUICK_US_MAX;
+    commit_note_end(store, store->commit->last_sync);
+    bool was_quick = monotonic_us(store) - begun_us <= QUICK_US_MAX;
 
     pthread_mutex_lock(&store->commit->queue.lock);
     assert(store->commit->queue.is_turn_taken);
@@ -99,13 +111,13 @@ bool store_run_commit(struct store *store)
 uint64_t store_commit_ms(struct store *store)
 {
     int64_t since_us = atomic_load(&store->commit->commit_since_us);
-    int64_t now_us = clock_us(CLOCK_MONOTONIC);
+    int64_t now_us = monotonic_us(store);
     return since_us == 0 || since_us > now_us ? 0 : (uint64_t)(now_us - since_us) / 1000;
 }
 
 bool store_is_disk_slow(struct store *store)
 {
-    int64_t earlier_us = recent_slow_syncs_us(store, clock_us(CLOCK_MONOTONIC));
+    int64_t earlier_us = recent_slow_syncs_us(store, monotonic_us(store));
     int64_t running_us = (int64_t)store_commit_ms(store) * 1000;
     return earlier_us + (running_us >= SLOW_SYNC_US ? running_us : 0) >= SLOW_SYNCS_US;
 }

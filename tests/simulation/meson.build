@@ -301,6 +301,13 @@ test(
   suite: 'simulation',
 )
 
+test(
+  'leader whose syncs are slow but never stall',
+  simulation,
+  args: ['--sick', '--seed', '60000201'],
+  suite: 'simulation',
+)
+
 # The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
 # then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.
 foreach part : ['1', '2']

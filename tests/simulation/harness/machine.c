@@ -160,6 +160,7 @@ void machine_note_work(struct machine *machine)
     struct store *store = machine->store;
     sweeping_look(machine);
     if (store->commit->queue.appends.first) {
+        machine_begin_sync(machine);
         step_after(machine, &machine->commit, machine->commit_ns);
     }
     if (readers_first(store->readers)) {
@@ -273,6 +274,7 @@ static void on_commit(struct happening *happening)
     if (!is_put_off(machine, happening)) {
         observe_appends(machine);
         store_step_commit(machine->store, wall_ms(machine));
+        machine_end_sync(machine);
         observe_commit(machine);
         machine_note_work(machine);
     }

@@ -110,7 +110,13 @@ void machine_plan_crash(struct machine *machine, struct instant at, int64_t down
 void machine_freeze(struct machine *machine, int64_t ns);
 void machine_stall_index(struct machine *machine, int64_t ms);
 void machine_slow_syncs(struct machine *machine, int64_t ms_max); // each takes at least an eighth
-void machine_thaw(struct machine *machine);                       // what was put off happens now
+
+// With a sick member, the store times its syncs as in store_run_commit, and so notices a slow disk.
+// The sync is the wait for the commit's step.
+void machine_begin_sync(struct machine *machine);
+void machine_end_sync(struct machine *machine);
+
+void machine_thaw(struct machine *machine); // what was put off happens now
 
 // While it is down: everything is lost; as if it was never there.
 void machine_wipe(struct machine *machine);

@@ -1,6 +1,7 @@
 // The space and the speed of a machine's disk, and the memory of its leader.
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/leader_state.h"
+#include "storage/commit/commit.h"
 #include "storage/disk/disk.h"
 #include "tests/simulation/harness/machine.h"
 
@@ -25,6 +26,24 @@ void machine_slow_syncs(struct machine *machine, int64_t ms_max)
     world_trace(machine->world, "slow syncs", machine->index, (uint64_t)ms_max, 0);
     machine->world->has_slow_syncs = true;
     machine->commit_ns = ms_max * 1000000;
+}
+
+void machine_begin_sync(struct machine *machine)
+{
+    struct world *world = machine->world;
+    if (world->options.has_sick_member && !happening_is_set(&machine->commit)) {
+        machine->store->commit->virtual_now = &world->schedule.now;
+        commit_note_begin(machine->store);
+    }
+}
+
+void machine_end_sync(struct machine *machine)
+{
+    int64_t begun_ns = atomic_load(&machine->store->commit->commit_since_us) * 1000;
+    if (begun_ns != 0) {
+        commit_note_end(machine->store,
+                        (struct duration){machine->world->schedule.now.ns - begun_ns});
+    }
 }
 
 void machine_size_leader_cache(struct machine *machine)
