@@ -211,23 +211,11 @@ static int print_links(struct output *output, const struct cluster_table *table)
     return output_text(output, between[0] == ',' ? "\n" : "Links:     encrypted\n");
 }
 
-static const char *upgrade_advice(uint32_t format)
-{
-    static const char *const ADVICE[] = {
-        [0] = "",
-        [FORMAT_FIRST] = " (numbered events need 2: weir cluster upgrade)",
-        [FORMAT_NUMBERED] = " (long-lived Redis queues need 3: weir cluster upgrade)",
-        [FORMAT_COMPACT] = " (timers need 4: weir cluster upgrade)",
-    };
-    static_assert(sizeof(ADVICE) / sizeof(ADVICE[0]) == FORMAT_NEWEST,
-                  "each older format needs its advice");
-    return format < FORMAT_NEWEST ? ADVICE[format] : "";
-}
-
-// A node that accepts no events may only be joining, and not know the voters yet.
+// A node that accepts no events may only be joining, and not know the voters yet. The first format
+// has no voters.
 static int print_no_voters(struct output *output, const struct cluster_table *table)
 {
-    if (table->status->format < FORMAT_NUMBERED || !table->status->may_produce) {
+    if (table->status->format == FORMAT_FIRST || !table->status->may_produce) {
         return 0;
     }
     size_t members = 0;
@@ -249,7 +237,8 @@ static int print_numbering(struct output *output, const struct cluster_table *ta
     if (cluster->actor == 0) {
         return 0;
     }
-    const char *advice = upgrade_advice(cluster->format);
+    const char *advice =
+        cluster->format < FORMAT_NEWEST ? " (newer features need: weir cluster upgrade)" : "";
     int err = output_text(output, "Format:    %" PRIu32 "%s\n", cluster->format, advice);
     if (err != 0 || cluster->voters_count == 0) {
         return err != 0 ? err : print_no_voters(output, table);

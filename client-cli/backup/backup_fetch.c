@@ -21,7 +21,11 @@
 #include "proto/model/numbered.h"
 #include "proto/model/thin_chunk.h"
 
-enum { STRANDS_AT_ONCE = 4, ROUNDS_MAX = 16 };
+enum {
+    STRANDS_AT_ONCE = 4,
+    ROUNDS_MAX = 16,
+    HOLES_FORMAT_MIN = 2, // the lowest format whose chunks may have holes
+};
 
 struct strand {
     uint16_t actor;
@@ -101,7 +105,7 @@ static int take_chunks(struct backup_fetch *fetch, const struct strand *strand, 
         if (header.gone != 0) {
             fetch->has_holes = fetch->has_any_holes = true;
             fetch->may_lack_timers |= header.actor >= SERIES_ACTOR_MIN;
-            raise_format(fetch->list, FORMAT_NUMBERED); // the cluster may just have been upgraded
+            raise_format(fetch->list, HOLES_FORMAT_MIN); // the cluster may just have been upgraded
         }
     }
     *taken_out = chunks.length - rest.length;
@@ -333,11 +337,6 @@ static bool misses_series(const struct backup_list *list)
     return false;
 }
 
-static bool needs_barrier(const struct backup_fetch *fetch)
-{
-    return fetch->may_lack_timers && fetch->list->format >= FORMAT_TIMERS;
-}
-
 // A node that neither passes the barrier nor moves on may be the last one left, so its backup
 // counts. Returns 0 or an exit status.
 static int fetch_after_barrier(struct backup_fetch *fetch, bool *is_partial_out)
@@ -369,7 +368,7 @@ int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *sou
     int status = fetch_round(fetch, source, is_partial_out);
     fetch->may_lack_timers |= misses_series(fetch->list);
     for (int round = 1;
-         status == 0 && (fetch->has_holes || needs_barrier(fetch)) && !*is_partial_out; round++) {
+         status == 0 && (fetch->has_holes || fetch->may_lack_timers) && !*is_partial_out; round++) {
         if (round == ROUNDS_MAX && fetch->is_catching_up) {
             cli_say("this node is still catching up, and its backup could lack timers. The last "
                     "complete backup is kept: run the command again later, or at another node");
@@ -383,8 +382,8 @@ int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *sou
                     "newest removals");
             break;
         }
-        status = needs_barrier(fetch) ? fetch_after_barrier(fetch, is_partial_out)
-                                      : fetch_next_round(fetch, is_partial_out);
+        status = fetch->may_lack_timers ? fetch_after_barrier(fetch, is_partial_out)
+                                        : fetch_next_round(fetch, is_partial_out);
     }
     if (status == 0 && fetch->has_holes) {
         status = note_rest_as_missing(fetch);

@@ -160,7 +160,7 @@ START_TEST(the_format_the_leader_and_the_voters_are_shown)
     sample.status.voters = voters;
     sample.status.voters_count = 3;
     ck_assert_int_eq(cluster_print_status(&output, &sample.table), 0);
-    expect_text(&output, "Format:    3 (timers need 4: weir cluster upgrade)\n"
+    expect_text(&output, "Format:    3 (newer features need: weir cluster upgrade)\n"
                          "Leader:    none; voters: 1, 2, 5\n");
     sample.status.leader = 5;
     ck_assert_int_eq(cluster_print_status(&output, &sample.table), 0);

@@ -126,7 +126,7 @@ START_TEST(a_list_that_is_saved_on_the_way_has_the_format_of_its_holes)
     ck_assert_int_eq(backup_source_ask(&source, &cli, NULL), 0);
     node_status.format = (uint32_t)_i;
     ck_assert_int_eq(backup_fetch_all(&fetch, &source, &is_partial), 0);
-    ck_assert_uint_eq(saved_format, _i == FORMAT_FIRST ? FORMAT_NUMBERED : (uint32_t)_i);
+    ck_assert_uint_eq(saved_format, _i == FORMAT_FIRST ? 2 : (uint32_t)_i);
     ck_assert_uint_eq(list.format, saved_format);
     backup_source_deinit(&source);
     backup_list_deinit(&list);
@@ -161,7 +161,7 @@ START_TEST(a_backup_does_not_end_between_the_hole_of_a_timer_and_its_firing)
     bool is_partial;
     ck_assert_int_eq(empty_range_append(&hole, &range), 0);
     node_status.cluster_name = (struct weir_bytes){"c", 1};
-    node_status.format = FORMAT_TIMERS;
+    node_status.format = FORMAT_NEWEST;
     fetched = &list;
     series.held = range.last;
     series.end = LAGS[_i].end;
