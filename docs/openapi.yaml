@@ -476,7 +476,7 @@ paths:
         The body is an array of parts, or parts one after the other; Content-Type is ignored. The
         Producer headers are refused. An error of one part has its index in part, from 0, while
         detail counts from 1. A 412 or 409 also has the part's namespace, and a 412 the version that
-        it saw. A node that is too old answers 404, and with a leader that is too old, 501.
+        it saw.
       parameters:
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
@@ -824,8 +824,7 @@ paths:
       summary: Change one or more options of a subscription in place
       description: >-
         The position, the leases and the attempts so far stay. A shorter ack-wait applies to new
-        leases. Bookmarks get 400, and Redis groups take only paused and rate. These two need
-        format 4.
+        leases. Bookmarks get 400, and Redis groups take only paused and rate.
       parameters:
         - *attempts
         - *ack_wait
@@ -1071,7 +1070,6 @@ paths:
     post:
       operationId: parkEvents
       summary: Park leased events at once, whatever attempts they have left
-      description: It needs format 4.
       parameters:
         - $ref: "#/components/parameters/lease"
         - name: reason
@@ -1540,7 +1538,7 @@ components:
       in: query
       description: >-
         Only events that have one of these values for each key, each as KEY=VALUE. They count
-        towards the 16 of attr. In a subscription they need format 4.
+        towards the 16 of attr.
       schema: {type: array, maxItems: 16, items: {type: string, pattern: "^[^=]+=", examples: [colour=red]}}
     not-before:
       name: not-before
@@ -1642,7 +1640,7 @@ components:
         | 421 | `wrong_cluster` | the node belongs to another cluster: use another address |
         | 431 | `head_too_large` | send shorter headers |
         | 501 | `not_implemented`, `unsupported` | do without it. Nothing was stored |
-        | 501 | `needs_upgrade` | upgrade the cluster's format, or for a transaction the leader. Nothing was stored |
+        | 501 | `needs_upgrade` | upgrade the cluster's format. Nothing was stored |
         | 503 | `no_leader` | nothing was stored: try again, or use another node |
         | 503 | `busy`, `timeout`, `shutting_down`, `not_member` | try again, or use another node |
         | 504 | `no_reply` | the event is stored, but no reply came in time, or the node had to stop waiting |
@@ -1856,7 +1854,7 @@ components:
         parts:
           description: >-
             The result of each part. A repeat tells only count, cancelled, and the ids of timers. It
-            has null here if it sets no timer, or if the leader has version 1.2.0.
+            has null here if it sets no timer.
           type: [array, "null"]
           items:
             type: object
@@ -2165,7 +2163,7 @@ components:
         lag: {type: integer, format: int64, description: 1 if this node is known to lack events of the member.}
         lag_ms: {type: [integer, "null"], format: int64, description: Null if the lag is unknown.}
         alarms:
-          description: The member's alarms. Null if it is not connected, or too old to share them.
+          description: The member's alarms. Null if it is not connected, or has not sent them yet.
           type: [array, "null"]
           items: {type: object, properties: {code: *string, text: *string}}
         promised: *integer
