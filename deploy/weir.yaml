@@ -129,8 +129,8 @@ cluster_secret_file: ''
 # [WEIR_CLUSTER_SECRET_OTHER_FILE]
 cluster_secret_other_file: ''
 
-# auto: connections to nodes that cannot encrypt (version 0.1.0) are plain text. required: they are
-# refused. [WEIR_CLUSTER_TLS]
+# auto: connections between nodes that cannot encrypt, because they have no secret, are plain text.
+# required: they are refused. [WEIR_CLUSTER_TLS]
 cluster_tls: auto
 
 # true: a new data directory founds a cluster at once, without asking its peers first. Use it only for
