@@ -16,6 +16,7 @@ tidy_tests = [
   'machine',
   'man',
   'names',
+  'old_versions',
   'performance',
   'python',
   'ruff',
