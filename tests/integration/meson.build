@@ -245,6 +245,7 @@ integration_tests = {
   'released': {
     'released': 400,
     'released_cluster': 500,
+    'released_copies': 120,
     'released_library': 240,
     'released_load': 400,
     'released_members': 120,
