@@ -495,10 +495,6 @@ static bool take_refusal(struct produces *produces, struct outgoing *outgoing, u
         settle(produces, outgoing, outgoing->err);
         return false;
     }
-    if (outgoing->conditional && code == WIRE_UNKNOWN_MESSAGE) {
-        text = bytes_of_text("this node is too old for expected versions, keys and producers: "
-                             "upgrade it. Nothing was stored");
-    }
     reason_set(&outgoing->reason, err, "%.*s", (int)text.length, (const char *)text.data);
     if (err == ERR_CLOSED || can_come(&produces->limits, outgoing, code)) {
         produces_send_again(produces, outgoing);

@@ -255,9 +255,9 @@ void standing_free(struct standing *standing)
     }
 }
 
-bool standing_has_safe_points(const struct standing *standing, const struct core *core)
+bool standing_has_safe_points(const struct standing *standing)
 {
-    return standing->request.safe_point_events > 0 && core_has_safe_points(core);
+    return standing->request.safe_point_events > 0;
 }
 
 int standing_begin(struct standing *standing, struct core *core)
@@ -282,9 +282,7 @@ int standing_begin(struct standing *standing, struct core *core)
     if (standing->has_begun) {
         request.subscribe.after = (struct request_after){0};
     }
-    if (!standing_has_safe_points(standing, core)) {
-        request.subscribe.safe_point_events = 0;
-    } else if (standing->delivered > standing->safe_count) {
+    if (standing_has_safe_points(standing) && standing->delivered > standing->safe_count) {
         // A node that lacks a produce cannot know that the cursor is inside it.
         request.subscribe.after =
             (struct request_after){request.subscribe.start_cursor, OPEN_PRODUCE_WAIT_MS};

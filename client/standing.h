@@ -53,8 +53,8 @@ int standing_begin(struct standing *standing, struct core *core) MUST_CHECK;
 // is all there is.
 int standing_leave(struct standing *standing) MUST_CHECK;
 
-// Whether it asks for safe points, and this node sends them.
-bool standing_has_safe_points(const struct standing *standing, const struct core *core);
+// Whether it asks for safe points.
+bool standing_has_safe_points(const struct standing *standing);
 
 // Its cursor now; NULL: not known.
 const struct version_vector *standing_cursor(struct standing *standing);

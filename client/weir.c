@@ -475,7 +475,7 @@ static int send_batch(const struct weir *weir, struct core *core, const struct o
         .replicas = outgoing->settings.replicas,
         .replicas_timeout_ms = outgoing->settings.replicas_timeout_ms,
     };
-    if (!weir->produces.is_last_id_here && core_reads_last_id(core)) {
+    if (!weir->produces.is_last_id_here) {
         options.last_id = (struct last_id){.cluster = weir->cluster, .id = weir->produces.last_id};
     }
     if (!outgoing->conditional) {

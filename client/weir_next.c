@@ -47,13 +47,29 @@ static bool may_use(struct weir *weir, const struct uuid *cluster)
     return false;
 }
 
+// A node without these features would ignore parts of some requests, such as their conditions.
+static bool is_recent_enough(struct weir *weir, const struct reply_hello *hello)
+{
+    struct reason reason;
+    if ((hello->features & NODE_FEATURES_REQUIRED) == NODE_FEATURES_REQUIRED) {
+        return true;
+    }
+    int err =
+        reason_set(&reason, ERR_VERSION,
+                   "this node runs %.*s, which is too old for this client: upgrade the "
+                   "node, or use a client of the node's version",
+                   (int)hello->server_version.length, (const char *)hello->server_version.data);
+    weir_drop(weir, err, reason.text);
+    return false;
+}
+
 void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
 {
     struct uuid cluster;
     struct uuid node;
     memcpy(cluster.bytes, hello->cluster.data, sizeof cluster.bytes);
     memcpy(node.bytes, hello->node.data, sizeof node.bytes);
-    if (!may_use(weir, &cluster)) {
+    if (!is_recent_enough(weir, hello) || !may_use(weir, &cluster)) {
         return;
     }
     weir->cluster = cluster;
@@ -107,21 +123,6 @@ static void prefetch_following(const struct list_node *batches, const struct out
     }
 }
 
-// Returns why the node cannot have understood the request, or NULL.
-static const char *explain_old_node(const struct core *core, const struct outgoing *outgoing)
-{
-    if (!outgoing_is_transaction(outgoing)) {
-        return NULL;
-    }
-    if (outgoing->conditional->parts.has_timers && !core_has_queues(core)) {
-        return "this node is too old for timers: upgrade all nodes, and run `weir cluster "
-               "upgrade`. Nothing was stored";
-    }
-    return core_has_transactions(core) ? NULL
-                                       : "this node is too old for transactions: upgrade it, or "
-                                         "use another node. Nothing was stored";
-}
-
 // Without `retries`, a plain produce waits like other requests for a node that may have just
 // started. The node refuses the later produces of the connection too, and they share the fate of
 // the first, so that their order is kept. It does so only for a second: if it stores a later one,
@@ -142,24 +143,11 @@ static bool redirect_produce(struct weir *weir, struct outgoing *outgoing,
     return weir->readiness == READINESS_AWAITED;
 }
 
-// An older node takes a transaction for an invalid or unknown request, and gives no useful advice.
 static bool answer_produce(struct weir *weir, struct outgoing *outgoing, const struct reply *reply)
 {
     prefetch_following(&weir->produces.batches, outgoing);
-    uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
-    if (code == WIRE_NO_LEADER) {
+    if (reply->kind == REPLY_ERROR && reply->error.code == WIRE_NO_LEADER) {
         produces_note_no_leader(outgoing, weir->roster.at, weir->ready_at, weir->now);
-    }
-    const char *too_old = code == WIRE_INVALID_ARGUMENT || code == WIRE_UNKNOWN_MESSAGE
-                              ? explain_old_node(weir->connection->core, outgoing)
-                              : NULL;
-    if (too_old) {
-        const struct reply advice = {
-            .kind = REPLY_ERROR,
-            .error.code = WIRE_UNSUPPORTED,
-            .error.text = bytes_of_text(too_old),
-        };
-        return produces_answered(&weir->produces, outgoing, &advice);
     }
     return produces_answered(&weir->produces, outgoing, reply);
 }
@@ -334,7 +322,7 @@ static int on_subscribed(struct weir *weir, const struct standing *standing, str
     }
     hand_out(weir, WEIR_NOTICE_SUBSCRIBED, standing);
     weir->notice.reads = reads.length > 0 ? (const char *)weir->reads.data : NULL;
-    weir->notice.has_safe_points = standing_has_safe_points(standing, standing->core);
+    weir->notice.has_safe_points = standing_has_safe_points(standing);
     return 0;
 }
 

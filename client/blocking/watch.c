@@ -180,8 +180,8 @@ static bool may_move(struct standing *standing, const struct version_vector *hel
         return handed_are_covered(&attachment->handed, held) &&
                acks_are_covered(&attachment->acks, held);
     }
-    bool is_inside_produce = standing_has_safe_points(standing, standing->core) &&
-                             standing->delivered > standing->safe_count;
+    bool is_inside_produce =
+        standing_has_safe_points(standing) && standing->delivered > standing->safe_count;
     return core_has_begun(standing->core, standing->core_id, &end) && !is_inside_produce;
 }
 

@@ -66,7 +66,7 @@ int client_subscription_merge(struct client_subscription *subscription, struct b
     return err;
 }
 
-// An older node sends no accounted removals. The earlier ones stay true for every later cursor.
+// If a message has no accounted removals, the earlier ones stay true for its cursor.
 int client_subscription_take_position(struct client_subscription *subscription,
                                       const struct reply *reply)
 {

@@ -224,26 +224,6 @@ enum error_detail core_detail(const struct core *core)
     return core->detail;
 }
 
-bool core_has_transactions(const struct core *core)
-{
-    return (core->features & FEATURE_TRANSACTIONS) != 0;
-}
-
-bool core_has_queues(const struct core *core)
-{
-    return (core->features & FEATURE_QUEUES) != 0;
-}
-
-bool core_reads_last_id(const struct core *core)
-{
-    return (core->features & FEATURE_LAST_ID) != 0;
-}
-
-bool core_has_safe_points(const struct core *core)
-{
-    return (core->features & FEATURE_SAFE_POINTS) != 0;
-}
-
 uint64_t core_data_bytes_max(const struct core *core)
 {
     return core->data_bytes_max;
@@ -344,10 +324,7 @@ int core_request(struct core *core, struct request *request, uint64_t tag)
 int core_extend(struct core *core, const struct request_extend *extend)
 {
     struct request request = {.kind = REQUEST_EXTEND, .extend = *extend};
-    bool is_known = (core->features & FEATURE_EXTEND) != 0;
-    return is_known
-               ? request_add(core, NULL, &request, &(struct pending_request){0}, (struct bytes){0})
-               : 0;
+    return request_add(core, NULL, &request, &(struct pending_request){0}, (struct bytes){0});
 }
 
 static int add_subscription(struct core *core, struct request *request,

@@ -13,6 +13,13 @@
 struct core;
 
 // Zero values mean the defaults.
+// The features that the client uses without looking at the node's hello.
+enum {
+    NODE_FEATURES_REQUIRED = FEATURE_EXTEND | FEATURE_NUMBERS | FEATURE_ACCOUNTED |
+                             FEATURE_TRANSACTIONS | FEATURE_SAFE_POINTS | FEATURE_LAST_ID |
+                             FEATURE_QUEUES,
+};
+
 struct core_config {
     const char *name;          // of the program, for the node's log; copied by the call
     struct bytes token;        // TOKEN_LENGTH bytes, or none; copied by the call
@@ -104,16 +111,6 @@ bool core_has_rest(const struct core *core);
 // The largest event data the node accepts, as it said in hello; a default before.
 uint64_t core_data_bytes_max(const struct core *core);
 
-// Whether the node has announced them in its hello.
-bool core_has_transactions(const struct core *core);
-bool core_has_safe_points(const struct core *core);
-
-// Whether the node knows timers, parking at once, pauses, rate limits and "any of".
-bool core_has_queues(const struct core *core);
-
-// Whether a produce may have a last id. Older nodes refuse a transaction that has one.
-bool core_reads_last_id(const struct core *core);
-
 // Asks whether the node is cut off; no notice follows. ERR_MEMORY, or the core's error.
 int core_ask_reach(struct core *core) MUST_CHECK;
 
@@ -155,8 +152,7 @@ int core_produce_numbered(struct core *core, const struct request_numbered *numb
 // answered when what was asked for is done, which may take as long as other nodes do.
 int core_request(struct core *core, struct request *request, uint64_t tag) MUST_CHECK;
 
-// Tells what the program works on; there is no answer. Nodes that do not know it are not told.
-// ERR_MEMORY, or the core's error.
+// Tells what the program works on; there is no answer. ERR_MEMORY, or the core's error.
 int core_extend(struct core *core, const struct request_extend *extend) MUST_CHECK;
 
 // request->id is set here. Credit (0: 4 MiB) is granted again as events are taken.

@@ -10,7 +10,6 @@
 
 #include "client/core/core_state.h"
 #include "proto/base/limits.h"
-#include "proto/model/error_text.h"
 #include "proto/model/request_type.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
@@ -191,7 +190,6 @@ static int on_hello(struct core *core, struct notice *notice)
     core->data_bytes_max = reply->hello.data_bytes_max < EVENT_DATA_BYTES_CEILING
                                ? reply->hello.data_bytes_max
                                : EVENT_DATA_BYTES_CEILING;
-    core->features = reply->hello.features;
     core->is_ready = true;
     notice->kind = NOTICE_READY;
     return buffer_append(&core->held, reply->cursor);
@@ -291,20 +289,12 @@ static bool is_progress(const struct reply *reply)
     return reply->kind == REPLY_PONG && reply->id == 0;
 }
 
-// Programs get only the details that their header names.
-static enum error_detail find_detail(const struct reply *reply)
-{
-    if (reply->error.detail == DETAIL_NONE) {
-        return error_text_detail(reply->error.code, reply->error.text);
-    }
-    return error_detail_name(reply->error.detail) ? reply->error.detail : DETAIL_NONE;
-}
-
 static int decode_reply(struct core *core, struct bytes message, struct reply *reply_out)
 {
     int outcome = reply_decode(message, reply_out, &core->reason);
-    if (outcome == 0 && reply_out->kind == REPLY_ERROR) {
-        reply_out->error.detail = find_detail(reply_out);
+    if (outcome == 0 && reply_out->kind == REPLY_ERROR &&
+        !error_detail_name(reply_out->error.detail)) {
+        reply_out->error.detail = DETAIL_NONE; // programs get only those that their header names
     }
     return outcome;
 }

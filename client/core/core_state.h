@@ -18,7 +18,6 @@ struct core {
     bool is_ready;
     uint64_t data_bytes_max;
     struct buffer held;   // by the node when it said hello: a cursor
-    uint32_t features;    // that the node uses, too
     struct reach reach;   // as its last answer to a ping of the core said
     uint64_t reach_count; // of these answers
 

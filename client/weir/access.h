@@ -46,9 +46,8 @@ struct weir_access_action {
     size_t trim_count;
     bool may_monitor; // it may read metrics and status, also of the cluster
     // 1: it may sign derived tokens. CHANGE can only give this to a token that was added with it.
-    uint64_t may_delegate; // this wide, so that it lies past 0.3.0's padding
-    // It may read these, but not use durable subscriptions. At most 32 together with `consume`. The
-    // request fails if a member is not newer than 1.0.0.
+    uint64_t may_delegate; // this wide, so that it lies past the earlier padding
+    // It may read these, but not use durable subscriptions. At most 32 together with `consume`.
     const char *const *read;
     size_t read_count;
     bool is_literal; // each right is one name as it stands, even "/users/**": for ids from outside
@@ -59,11 +58,10 @@ struct weir_access_action {
 
 // Asks about tokens, or changes them, on all nodes of the cluster. The client must be an
 // administrator: by its token, or on the node's Unix socket as the node's user or root. Only SOCKET
-// needs no rights, but the same machine, and CLIENTS needs the right to monitor. Nodes up to 1.1.0
-// refuse CLIENTS with WEIR_ERR_UNSUPPORTED. These two and LIST only read. The others are never
-// repeated: their result is WEIR_ERR_CLOSED if the connection was lost before they were sent, and
-// WEIR_ERR_UNKNOWN if it was lost before the answer. WEIR_ERR_DENIED: the client may not do this,
-// or it cannot be done; the text says why.
+// needs no rights, but the same machine, and CLIENTS needs the right to monitor. These two and LIST
+// only read. The others are never repeated: their result is WEIR_ERR_CLOSED if the connection was
+// lost before they were sent, and WEIR_ERR_UNKNOWN if it was lost before the answer.
+// WEIR_ERR_DENIED: the client may not do this, or it cannot be done; the text says why.
 WEIR_API int weir_access(struct weir *weir, const struct weir_access_action *action,
                          const struct weir_request_options *options,
                          uint64_t *ticket_out) WEIR_MUST_CHECK;

@@ -71,7 +71,7 @@ struct weir_definition {
     // version + 1. Plain events that follow it there are delivered too.
     uint64_t start_number;
     // The pause after an event's first failure, which doubles with each further one. 0 or
-    // WEIR_NO_RETRY_DELAY: none. Both members need nodes that are newer than 1.0.0.
+    // WEIR_NO_RETRY_DELAY: none.
     uint32_t retry_delay_ms;
     uint32_t retry_delay_max_ms; // 0: 5 minutes, or retry_delay_ms if that is longer
     const struct weir_attribute *any_attributes; // as for weir_subscribe; they need format 4
@@ -262,8 +262,7 @@ struct weir_tuning {
 // Changes a subscription in place: its position, its consumers and the attempts of its events stay.
 // An attached program keeps a longer ack wait until its next WEIR_NOTICE_ATTACHED or
 // WEIR_MARK_MOVED. Returns WEIR_ERR_INVALID if no value is given. The result is WEIR_ERR_NOT_FOUND
-// if the subscription does not exist, and WEIR_ERR_INVALID for a bookmark or a Redis group. All
-// members must be newer than 1.0.0.
+// if the subscription does not exist, and WEIR_ERR_INVALID for a bookmark or a Redis group.
 WEIR_API int weir_subscriptions_set(struct weir *weir, const char *name,
                                     const struct weir_tuning *tuning,
                                     const struct weir_request_options *options,
@@ -286,8 +285,7 @@ struct weir_change {
 };
 
 // Does the same as the three functions above, and counts the unfinished events that the change
-// gives up: see weir_result_skipped. The result's `remark` describes them, if there are any. Nodes
-// up to 1.0.0 change nothing, and the result is WEIR_ERR_UNSUPPORTED.
+// gives up: see weir_result_skipped. The result's `remark` describes them, if there are any.
 WEIR_API int weir_subscriptions_change(struct weir *weir, const struct weir_change *change,
                                        const struct weir_request_options *options,
                                        uint64_t *ticket_out) WEIR_MUST_CHECK;
@@ -347,7 +345,7 @@ struct weir_subscription_row {
     const struct weir_gone *gone; // from weir_subscriptions_show: its last notice; or NULL
     bool is_lag_unknown;          // lag_events is 0, but the node that counted may lack events
     bool is_at_open_limit;        // it has 65,536 unfinished events, and delivers no further ones
-    bool is_delayed_known;        // false for an idle one in a list, and from nodes up to 1.1.0
+    bool is_delayed_known;        // false for an idle one in a list
     uint64_t delayed;             // events that wait for the end of a retry delay
     bool is_paused;
     uint32_t rate_events; // deliveries in each period; 0: no limit

@@ -37,7 +37,7 @@ WEIR_API int weir_wait_next(struct weir *weir, int64_t timeout_ms,
 WEIR_API int weir_wait_produced(struct weir *weir, uint64_t ticket, int64_t timeout_ms,
                                 struct weir_produced *produced_out) WEIR_MUST_CHECK;
 
-// The struct has grown since 0.2.0, so the macro tells the library its size. The function above
+// The struct can grow, so the macro tells the library its size. The function above
 // writes only the members up to `context`; this function writes `size` bytes.
 WEIR_API int weir_wait_produced_sized(struct weir *weir, uint64_t ticket, int64_t timeout_ms,
                                       struct weir_produced *produced_out,
@@ -78,7 +78,7 @@ WEIR_API int weir_wait_acked(struct weir *weir, uint64_t attachment,
 WEIR_API int weir_wait_best_node(struct weir *weir, int64_t timeout_ms) WEIR_MUST_CHECK;
 
 // Whether the node was cut off when the client last asked it. If so, `reason` (may be NULL) says
-// how many members it reaches. Nodes up to version 1.1.0 never say that they are cut off.
+// how many members it reaches.
 WEIR_API bool weir_is_cut_off(const struct weir *weir, struct weir_reason *reason);
 
 // To use a client of weir_open in your own loop, with other clients or descriptors, call in turn:

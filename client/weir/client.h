@@ -81,7 +81,7 @@ struct weir_options {
                        // weir_open only gives it to nodes on its own machine
     bool insecure;     // for weir_open: also to others, where everyone on the way can read it
 
-    uint64_t on_gone; // an enum weir_on_gone; this wide, so that it lies past 0.2.0's padding
+    uint64_t on_gone; // an enum weir_on_gone; this wide, so that it lies past the earlier padding
 
     // The client neither produces nor reads events. If its token has --admin or --monitor, a node
     // that has its maximum of connections still accepts it.

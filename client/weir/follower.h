@@ -3,8 +3,7 @@
 // Each has a durable subscription, except a link into this cluster. To list them, call
 // weir_followers_show for each name from weir_followers_list, and skip WEIR_ERR_NOT_FOUND. All
 // requests here are repeated after a lost connection, and return as those of weir/request.h do.
-// Their result has the kind WEIR_RESULT_SUBSCRIPTIONS, and is WEIR_ERR_UNSUPPORTED from nodes up
-// to 1.0.0.
+// Their result has the kind WEIR_RESULT_SUBSCRIPTIONS.
 #pragma once
 
 #include "client.h"
@@ -78,7 +77,7 @@ struct weir_report {
     const char *skip_reason; // of the last one; may be NULL
 };
 
-// As weir_followers_report, and also tells of skipped events. Nodes up to 1.1.0 ignore those.
+// As weir_followers_report, and also tells of skipped events.
 WEIR_API int weir_followers_report_with(struct weir *weir, const char *name,
                                         const struct weir_report *report,
                                         const struct weir_request_options *options,

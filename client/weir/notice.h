@@ -84,7 +84,7 @@ struct weir_connection {
     const char *text;    // DISCONNECTED: why, for people
     uint64_t repeated;   // DISCONNECTED: events that are sent again and may already be stored
     // CONNECTED: if the cluster was restored from a backup, the uuid of the backup's cluster.
-    // Otherwise "", and also from a node of version 0.3.0 or older.
+    // Otherwise "".
     const char *former_cluster;
     // That uuid, and those of earlier restores, newest first; at most 16.
     const char *const *former_clusters;
@@ -93,8 +93,8 @@ struct weir_connection {
     // With `former_cluster`: the strands that came from its backup end below this counter, and no
     // other strand does. 0 if the node does not know it.
     uint64_t restore_counter;
-    // For each of `former_clusters`, the cursor that covers its restored events. NULL from a node
-    // of version 1.0.0, for a client without access, and with `may_lack_seals`.
+    // For each of `former_clusters`, the cursor that covers its restored events. NULL for a
+    // client without access, and with `may_lack_seals`.
     const char *const *former_seals;
     bool may_lack_seals;     // the node cannot tell yet, but will tell a later connection
     enum weir_detail detail; // DISCONNECTED
@@ -117,7 +117,7 @@ struct weir_notice {
     const struct weir_acked *acked;
     const char *reads;    // SUBSCRIBED, if the options have no pattern or name: what the token may
                           // read, one of these per line; NULL: all events
-    bool has_safe_points; // SUBSCRIBED: WEIR_MARK_SAFE will come; nodes up to 1.1.0 send none
+    bool has_safe_points; // SUBSCRIBED: WEIR_MARK_SAFE will come
 };
 
 // Takes the next notice. WEIR_NOTHING: go on with the connection. Negative: the client has ended

@@ -20,7 +20,7 @@ enum weir_err {
     WEIR_ERR_INVALID = -4,      // not a valid id, cursor, pattern, name or option
     WEIR_ERR_LIMIT = -5,        // beyond a limit (docs/protocol.md, "Limits")
     WEIR_ERR_FULL = -6,         // the node's disk is full; reading still works
-    WEIR_ERR_VERSION = -8,      // no protocol version in common
+    WEIR_ERR_VERSION = -8,      // no protocol version in common, or the node is too old
     WEIR_ERR_FOREIGN = -9,      // the node belongs to another cluster
     WEIR_ERR_NOT_FOUND = -10,   // what was asked for does not exist
     WEIR_ERR_TIMEOUT = -11,     // it took longer than allowed
@@ -40,8 +40,8 @@ enum weir_err {
     WEIR_ERR_GONE = -35, // events that were asked for are removed or lost: see enum weir_on_gone
 };
 
-// Tells apart the cases of one error, so that programs need not search its text. The library also
-// finds the detail if the node is too old to send it. Later versions may add values.
+// Tells apart the cases of one error, so that programs need not search its text. Later
+// versions may add values.
 enum weir_detail {
     WEIR_DETAIL_NONE = 0,
     WEIR_DETAIL_NEEDS_TOKEN = 1,   // DENIED: the node needs a token, and the client has none
@@ -67,7 +67,7 @@ struct weir_reason {
     char text[256];
 };
 
-// The version of the library, such as "0.3.0".
+// The version of the library, such as "1.3.0".
 WEIR_API const char *weir_version(void);
 
 #ifdef __cplusplus

@@ -102,7 +102,7 @@ struct weir_produced {
 
     uint64_t due_ms; // of a timer, whose id is `first`; UTC. 0 for other events, and in a repeat
 
-    // Of timers. A leader of version 1.2.0 tells none of these.
+    // Of timers.
     const char *warning; // NULL, or why the timers will be late, and what to do; for people
     // A repeat that has timers: one result for each part, or else NULL. They tell only `count`, the
     // `first` of a timer that waits or is cancelled, and in `removed`, whether that timer, or the

@@ -148,7 +148,7 @@ enum weir_result_kind {
 };
 
 struct weir_node_status {
-    struct weir_bytes version; // "0.1.0"
+    struct weir_bytes version; // "1.3.0"
     uint64_t uptime_ms;
     struct weir_bytes cluster_name;
     const char *cluster; // uuid
@@ -163,18 +163,18 @@ struct weir_node_status {
     uint64_t disk_used_bytes;
     uint64_t disk_free_bytes;
     uint64_t index_behind;     // events that are not in the index of namespaces yet
-    uint32_t format;           // of its cluster: 1, or 2 with numbered events
-    uint64_t log_bytes;        // size of the log's files; 0 from nodes up to 0.2.0
+    uint32_t format;           // of its cluster; `weir cluster upgrade` raises it
+    uint64_t log_bytes;        // size of the log's files
     uint64_t removals_pending; // removals that wait to be swept
     uint64_t compaction_bytes; // swept, and waiting to leave the files
-    bool has_user_counts; // false: the node is too old to count them, or the token may not see them
-    uint64_t user_events; // `events` and `namespaces` without weir's own
+    bool has_user_counts;      // false: the token may not see them
+    uint64_t user_events;      // `events` and `namespaces` without weir's own
     uint64_t user_namespaces;
     // Usually empty. Otherwise the node lacks removed events, and the removals that took them: this
     // cursor covers those removals.
     struct weir_bytes missing_removals;
-    uint64_t resident_bytes;  // of the whole process; 0 from nodes up to 1.0.0
-    bool has_traffic;         // false from those nodes, or if the token may not see the next two
+    uint64_t resident_bytes;  // of the whole process
+    bool has_traffic;         // false if the token may not see the next two
     uint64_t events_received; // since the start of the node, from clients and members
     uint64_t events_sent;
 };
@@ -200,9 +200,9 @@ struct weir_cluster_status {
     uint16_t leader;        // the actor that numbers events; 0: this node knows none
     const uint16_t *voters; // their actors; none before the first numbered produce
     size_t voters_count;
-    uint64_t checksum; // VERIFY: equal on nodes with equal logs; 0: the node is too old to say
+    uint64_t checksum; // VERIFY: equal on nodes with equal logs
     // Why numbered produces and linearizable reads fail at this node. Empty: they have a leader or
-    // will get one, or the node is too old to say.
+    // will get one.
     struct weir_bytes why_no_leader;
 };
 
@@ -291,7 +291,7 @@ struct weir_member {
     struct weir_bytes version;
     bool is_encrypted;   // the connection between the node and this member
     bool is_lag_unknown; // lag_ms is 0, but the node may lack events of this member
-    bool knows_alarms;   // false: the member has no link, or it or the node is too old to tell them
+    bool knows_alarms;   // false: the member has no link, or has not told them yet
     bool is_copy; // the link leads to a node that runs from a copy of the member's data directory
     struct weir_bytes alarms; // of this member: "code: text", separated by line feeds
 };
@@ -302,7 +302,7 @@ WEIR_API int weir_result_member(const struct weir_result *result,
 
 struct weir_alarm {
     struct weir_bytes line; // "code: text", for people
-    struct weir_bytes code; // see docs/alarms.md; empty for some alarms of nodes up to 0.2.0
+    struct weir_bytes code; // see docs/alarms.md
     struct weir_bytes text;
 };
 

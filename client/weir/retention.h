@@ -29,7 +29,7 @@ struct weir_removal {
     bool is_now;              // the result waits until the bytes have left the node's files
     bool is_dry_run;          // count the events, and remove nothing
     // If you derive `before_time_ms` from your clock, the reading of that clock. The node then
-    // refuses the removal if that is ahead of the members' time. Nodes up to 0.3.0 ignore it.
+    // refuses the removal if that is ahead of the members' time.
     uint64_t clock_ms;
 };
 
@@ -42,8 +42,8 @@ WEIR_API int weir_remove(struct weir *weir, const struct weir_removal *removal,
 // Waits until the bytes that an earlier removal takes have left the files of the connected node,
 // and removes nothing more. `removal` is the id in that removal's result. The result is REMOVED,
 // without counts. It is WEIR_ERR_TIMEOUT if the removal has not reached the node after `timeout_ms`
-// (0: 10 s), WEIR_ERR_NOT_FOUND if the id is not that of a removal, and WEIR_ERR_UNSUPPORTED from
-// nodes up to 0.3.0. The request never moves to another node. Outcomes as for all requests.
+// (0: 10 s), and WEIR_ERR_NOT_FOUND if the id is not that of a removal. The request never moves to
+// another node. Outcomes as for all requests.
 WEIR_API int weir_await_erasure(struct weir *weir, struct weir_id removal, uint32_t timeout_ms,
                                 const struct weir_request_options *options,
                                 uint64_t *ticket_out) WEIR_MUST_CHECK;
@@ -69,8 +69,7 @@ struct weir_retention_action {
     const char *const *done_by;
     size_t done_by_count;
     uint64_t keep_ms; // with `done_by`: finished events stay until they are this old
-    // With `done_by`: events stay at least this long after they were finished. The result is
-    // WEIR_ERR_UNSUPPORTED unless all members are newer than 1.0.0.
+    // With `done_by`: events stay at least this long after they were finished.
     uint64_t keep_after_done_ms;
 };
 
@@ -86,7 +85,7 @@ struct weir_removed {
     uint64_t bytes;         // uncompressed
     bool is_at_least;       // the node stopped counting early
     struct weir_bytes text; // a remark for people; may be empty
-    struct weir_id id;      // for weir_await_erasure; zeros for a dry run, a policy or an old node
+    struct weir_id id;      // for weir_await_erasure; zeros for a dry run or a policy
     uint64_t timers;        // waiting timers of the namespace, which go with it
 };
 

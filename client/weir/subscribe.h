@@ -84,7 +84,7 @@ struct weir_subscribe_options {
     // events that were handed out within 20 s, or the subscription ends with WEIR_ERR_TIMEOUT.
     uint64_t safe_point_events;
     // For each key among these, an event must have one of its values. They count towards the 16
-    // `attributes`. Nodes up to 1.1.0 end the subscription with WEIR_ERR_UNSUPPORTED.
+    // `attributes`.
     const struct weir_attribute *any_attributes;
     size_t any_attributes_count;
 };
@@ -97,9 +97,9 @@ struct weir_gone {
     bool is_lost;            // they were given up with `weir cluster lost`
     bool has_others;         // other names or patterns lost events too
     bool is_uncertain;       // the node does not know whether the subscription has lost any of them
-    bool is_erased;          // `weir rm` removed all of them; false from nodes up to 1.1.0
+    bool is_erased;          // `weir rm` removed all of them
     // With `number_min`: the numbers that are gone, or with `is_partial` some of them. The first is
-    // 0 if the node does not know it. Both are 0 for other subscriptions, and from older nodes.
+    // 0 if the node does not know it. Both are 0 for other subscriptions.
     uint64_t first_number;
     uint64_t last_number;
 };
@@ -126,7 +126,7 @@ WEIR_API int weir_cursor(struct weir *weir, uint64_t subscription,
 // The same position, followed by '~' and the removals that the subscription has accounted for, if
 // it is behind any. Save this text if events may be removed: a subscription with the same patterns
 // that starts there is not told of removals from before the first start, nor of any for a second
-// time. It also keeps stable order after a retirement. Older versions of libweir cannot read it.
+// time. It also keeps stable order after a retirement.
 // The outcomes are those of weir_cursor.
 WEIR_API int weir_resume_cursor(struct weir *weir, uint64_t subscription,
                                 const char **cursor_out) WEIR_MUST_CHECK;

@@ -56,7 +56,7 @@ struct weir_part_result {
 // In the result, `first`, `number` and `timestamp_ms` are those of the first event, and `count` is
 // the number of all events. `parts` has the effects; a repeat has at most `repeated_parts`.
 // WEIR_ERR_CONFLICT sets `failed_part`, and `version` as that part saw it. Other errors set
-// `failed_part` if they concern one part. WEIR_ERR_UNSUPPORTED: the node or the leader is too old.
+// `failed_part` if they concern one part. WEIR_ERR_UNSUPPORTED: the cluster needs an upgrade.
 //
 // The client sends an unfinished transaction again by itself, with a random key if it has none.
 // If a repeat does not tell whether a cancel came in time, weir_timers_cancel can be asked again.

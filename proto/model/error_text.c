@@ -1,5 +1,4 @@
-// Released nodes never change, so the table of their texts is complete. A new case gets a detail
-// at the node, and no row here.
+// A text that a node of another version words differently is only left as it is.
 
 #include "proto/model/error_text.h"
 
@@ -9,38 +8,9 @@
 
 #define TEXT_UNKNOWN_TOKEN "this token is not valid here"
 
-// `start` must be at the beginning of the text, and `inside` may be anywhere.
-static const struct {
-    enum wire_error code;
-    enum error_detail detail;
-    const char *start;
-    const char *inside;
-} RELEASED[] = {
-    {WIRE_DENIED, DETAIL_NEEDS_TOKEN, "this node needs a token", ""},
-    {WIRE_DENIED, DETAIL_UNKNOWN_TOKEN, TEXT_UNKNOWN_TOKEN, ""},
-    {WIRE_GONE, DETAIL_MAYBE_GONE, "", "may be gone (the node has no exact record)"},
-    {WIRE_GONE, DETAIL_MAYBE_GONE, "", "on-gone=continue. The loss is not certain"},
-    {WIRE_BUSY, DETAIL_CONCURRENCY_CHANGED, "after a change, ", ""},
-};
-
 static bool starts_with(const char *text, const char *start)
 {
     return strncmp(text, start, strlen(start)) == 0;
-}
-
-enum error_detail error_text_detail(uint32_t code, struct bytes text)
-{
-    char copy[REASON_LENGTH_MAX + 1] = "";
-    if (text.length > 0) {
-        memcpy(copy, text.data, text.length < sizeof copy ? text.length : REASON_LENGTH_MAX);
-    }
-    for (size_t i = 0; i < sizeof RELEASED / sizeof *RELEASED; i++) {
-        if (RELEASED[i].code == code && starts_with(copy, RELEASED[i].start) &&
-            strstr(copy, RELEASED[i].inside)) {
-            return RELEASED[i].detail;
-        }
-    }
-    return DETAIL_NONE;
 }
 
 bool error_text_tells_outcome(const char *text)

@@ -7,11 +7,7 @@
 
 #define TEXT_NOTHING_STORED "nothing was stored"
 
-// Returns the detail of an error from a node up to 1.1.0, which sends only a code and a text. Such
-// a node also drops the detail of an error that it relays.
-enum error_detail error_text_detail(uint32_t code, struct bytes text);
-
-// The other functions only reword a text for people, and leave an unexpected text as it is.
+// These functions only reword a text for people, and leave an unexpected text as it is.
 
 // Whether the text says that nothing was stored.
 bool error_text_tells_outcome(const char *text);

@@ -60,11 +60,11 @@ class Node:
             length = struct.unpack(">I", self.read(connection, 4))[0]
             message = unpack(self.read(connection, length))
             if message[0] == HELLO:
-                uuid = b"0123456789abcdef"
-                answers = [[R_HELLO, {}, 1, "weir test", 0, 1, "kitchen", uuid, uuid, 1 << 20]]
+                uuid, bits = b"0123456789abcdef", message[5]  # all features of the client
+                answers = [[R_HELLO, {}, 1, "weir test", bits, 1, "kitchen", uuid, uuid, 1 << 20]]
             elif message[0] == PING:
                 answers = [[R_PONG, {}]]
-            elif message[0] in (ACCESS, NAMESPACE_VERSION):  # as in 0.1.0
+            elif message[0] in (ACCESS, NAMESPACE_VERSION):  # the command goes on without them
                 answers = [[R_ERROR, {}, UNKNOWN_MESSAGE, "unknown message"]]
             else:
                 self.taken.append(message)

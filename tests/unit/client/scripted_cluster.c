@@ -9,7 +9,8 @@
 void cluster_init(struct scripted_cluster *cluster, const struct weir_options *options)
 {
     static const char *const addresses[] = {"a:1", "b:2"};
-    *cluster = (struct scripted_cluster){.now = 1000, .cluster = 'c', .node = 'a'};
+    *cluster = (struct scripted_cluster){
+        .now = 1000, .cluster = 'c', .node = 'a', .features = NODE_FEATURES_REQUIRED};
     struct weir_options all = {.size = sizeof all};
     all = options ? *options : all;
     if (!all.addresses) {

@@ -1,6 +1,7 @@
 // Nodes that do what a test says, for a client of the public API: no sockets, a clock that stands.
 #pragma once
 
+#include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/model/reply.h"
 #include "proto/model/request.h"

@@ -98,6 +98,7 @@ static void reconnect(struct scripted_cluster *cluster)
                                            .id = hello.id,
                                            .cursor = bytes_of("\x80", 1),
                                            .hello = {.version = 1,
+                                                     .features = NODE_FEATURES_REQUIRED,
                                                      .cluster = bytes_of(uuid, sizeof uuid),
                                                      .node = bytes_of(uuid, sizeof uuid),
                                                      .data_bytes_max = 1000}});

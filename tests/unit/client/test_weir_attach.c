@@ -283,6 +283,7 @@ START_TEST(a_worker_that_extends_repeats_an_unanswered_refusal_at_the_next_node)
     worker_init(&worker, NULL);
     worker_take_events(&worker, 1, 1);
     ck_assert_int_eq(weir_extend(worker.cluster.weir, worker.number, id), 0);
+    ck_assert(!cluster_take(&worker.cluster, REQUEST_EXTEND).extend.is_leaving);
     ck_assert_int_eq(weir_nack(worker.cluster.weir, worker.number, id, 7, NULL), 0);
     cluster_take(&worker.cluster, REQUEST_NACK);
     worker_switch(&worker, "b:2");
@@ -339,6 +340,7 @@ START_TEST(automatic_is_with_the_next_notice)
     ck_assert(!cluster_has_request(&worker.cluster));
     cluster_expect_nothing(&worker.cluster);
     worker_expect_ack(&worker, "1:3-3");
+    ck_assert(cluster_take(&worker.cluster, REQUEST_EXTEND).extend.is_leaving);
     ck_assert_uint_eq(cluster_take(&worker.cluster, REQUEST_STOP).id, worker.id);
     ck_assert(!cluster_has_request(&worker.cluster));
     cluster_position(&worker.cluster, DELIVERY_END, worker.id, "@", END_STOPPED);

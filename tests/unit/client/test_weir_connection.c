@@ -52,7 +52,7 @@ START_TEST(a_cursor_of_a_former_cluster_is_cut_to_its_seals)
     static const char FORMER[] = "31313131-3131-3131-3131-313131313131";
     static const char SEALS[] = "\x81\x01\x14\x81\x01\x0a"; // @20.1 and @10.1
     static const struct {
-        const char *seals;   // NULL: an old node
+        const char *seals;   // NULL: the client has no access
         const char *cluster; // NULL: its own
         const char *cursor;
         int outcome;
@@ -198,6 +198,47 @@ START_TEST(a_node_of_another_cluster_is_not_used)
     ck_assert_ptr_nonnull(strstr(weir_reason_text(cluster.weir), "another cluster"));
     struct weir_draft draft = {.size = sizeof draft, .name = "/a"};
     ck_assert_int_eq(weir_produce(cluster.weir, &draft, 1, NULL, NULL), WEIR_ERR_FOREIGN);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+static void greet_old_node(struct scripted_cluster *cluster, const char *address)
+{
+    cluster->features = NODE_FEATURES_REQUIRED & ~(uint32_t)FEATURE_QUEUES;
+    cluster_connect(cluster, address);
+    cluster_say_hello(cluster);
+    ck_assert_uint_eq(weir_output(cluster->weir).length, 0);
+    ck_assert_int_eq(weir_want(cluster->weir), WEIR_WANT_CLOSE);
+    weir_disconnected(cluster->weir, 0, NULL, cluster->now);
+    const struct weir_connection *lost =
+        cluster_expect(cluster, WEIR_NOTICE_DISCONNECTED)->connection;
+    ck_assert_int_eq(lost->err, WEIR_ERR_VERSION);
+    ck_assert_ptr_nonnull(strstr(lost->text, "runs weir test, which is too old"));
+    cluster->features = NODE_FEATURES_REQUIRED;
+}
+
+START_TEST(a_node_that_lacks_a_required_feature_gets_no_request)
+{
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, NULL);
+    cluster_produce(&cluster, "/a");
+    weir_flush(cluster.weir);
+    greet_old_node(&cluster, "a:1");
+    cluster_greet(&cluster, "b:2");
+    cluster_take(&cluster, REQUEST_PRODUCE);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_client_ends_if_all_nodes_are_too_old)
+{
+    struct scripted_cluster cluster;
+    const struct weir_notice *notice;
+    cluster_init(&cluster, NULL);
+    greet_old_node(&cluster, "a:1");
+    greet_old_node(&cluster, "b:2");
+    ck_assert_int_eq(weir_next(cluster.weir, &notice), WEIR_ERR_VERSION);
+    ck_assert_ptr_nonnull(strstr(weir_reason_text(cluster.weir), "upgrade the node"));
     cluster_deinit(&cluster);
 }
 END_TEST
@@ -404,6 +445,8 @@ int main(void)
     suite_add(suite, connecting_and_hello_take_no_longer_than_allowed);
     suite_add(suite, a_silent_node_is_left_when_something_is_awaited);
     suite_add(suite, a_node_of_another_cluster_is_not_used);
+    suite_add(suite, a_node_that_lacks_a_required_feature_gets_no_request);
+    suite_add(suite, a_client_ends_if_all_nodes_are_too_old);
     suite_add(suite, a_node_without_a_cluster_is_not_used_by_who_has_one);
     suite_add(suite, bytes_that_are_no_protocol_end_the_connection_and_no_more);
     suite_add(suite, leaving_waits_for_answers);

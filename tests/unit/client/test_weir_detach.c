@@ -13,6 +13,7 @@ START_TEST(who_leaves_sends_what_lingers)
     ck_assert(!cluster_has_request(&worker.cluster));
     ck_assert_int_eq(weir_detach(worker.cluster.weir, worker.number), 0);
     worker_expect_ack(&worker, "1:1-1");
+    ck_assert(cluster_take(&worker.cluster, REQUEST_EXTEND).extend.is_leaving);
     ck_assert_uint_eq(cluster_take(&worker.cluster, REQUEST_STOP).id, worker.id);
     worker_deinit(&worker);
 }
@@ -25,6 +26,7 @@ START_TEST(who_leaves_gets_no_more_events_also_without_a_connection)
     cluster_assigned(&worker.cluster, worker.id, 1, 1, 1, 3);
     cluster_expect_event(&worker.cluster, 1, 1);
     ck_assert_int_eq(weir_detach(worker.cluster.weir, worker.number), 0);
+    ck_assert(cluster_take(&worker.cluster, REQUEST_EXTEND).extend.is_leaving);
     ck_assert_uint_eq(cluster_take(&worker.cluster, REQUEST_STOP).id, worker.id);
     cluster_expect_nothing(&worker.cluster);
     cluster_lose(&worker.cluster);

@@ -1,4 +1,4 @@
-// The details of errors, from today's nodes and from the texts of released nodes.
+// The details of errors.
 
 #include "proto/model/error_text.h"
 #include "tests/unit/check_main.h"
@@ -15,19 +15,7 @@ static const struct {
     {WIRE_DENIED, DETAIL_UNKNOWN_TOKEN, "", WEIR_DETAIL_UNKNOWN_TOKEN},
     {WIRE_GONE, DETAIL_MAYBE_GONE, "other words", WEIR_DETAIL_MAYBE_GONE},
     {WIRE_DENIED, 4000000000, "this node needs a token", WEIR_DETAIL_NONE},
-    // The words of released nodes.
-    {WIRE_DENIED, 0, "this node needs a token: set WEIR_TOKEN to yours", WEIR_DETAIL_NEEDS_TOKEN},
-    {WIRE_DENIED, 0, "this token is not valid here: it was removed", WEIR_DETAIL_UNKNOWN_TOKEN},
-    {WIRE_GONE, 0, "events of /a may be gone (the node has no exact record): to read",
-     WEIR_DETAIL_MAYBE_GONE},
-    {WIRE_GONE, 0, "attach again, or use on-gone=continue. The loss is not certain",
-     WEIR_DETAIL_MAYBE_GONE},
-    // Similar words.
-    {WIRE_GONE, 0, "events of /a are gone: to read the remaining events", WEIR_DETAIL_NONE},
-    {WIRE_DENIED, 0, "the maker of this derived token is not valid here", WEIR_DETAIL_NONE},
-    {WIRE_DENIED, 0, "no right to produce to /this node needs a token", WEIR_DETAIL_NONE},
-    {WIRE_INVALID_GLOB, 0, "may be gone (the node has no exact record)", WEIR_DETAIL_NONE},
-    {WIRE_DENIED, 0, "", WEIR_DETAIL_NONE},
+    {WIRE_DENIED, 0, "this node needs a token", WEIR_DETAIL_NONE},
 };
 
 enum { CASES_COUNT = sizeof CASES / sizeof *CASES };
@@ -100,14 +88,6 @@ START_TEST(an_error_that_ends_the_connection_has_the_detail)
 }
 END_TEST
 
-START_TEST(a_released_coordinator_tells_of_a_changed_concurrency)
-{
-    const struct bytes text = bytes_of_text("after a change, subscription \"q\" already has its");
-    ck_assert_int_eq(error_text_detail(WIRE_BUSY, text), DETAIL_CONCURRENCY_CHANGED);
-    ck_assert_int_eq(error_text_detail(WIRE_BUSY, bytes_of(text.data, 5)), DETAIL_NONE);
-}
-END_TEST
-
 START_TEST(rewording_leaves_unexpected_texts_alone)
 {
     char text[ERROR_TEXT_SIZE];
@@ -128,7 +108,6 @@ int main(void)
     suite_add_loop(suite, a_result_has_the_detail, 0, CASES_COUNT);
     suite_add_loop(suite, a_denied_produce_has_the_detail, 0, CASES_COUNT);
     suite_add_loop(suite, an_error_that_ends_the_connection_has_the_detail, 0, CASES_COUNT);
-    suite_add(suite, a_released_coordinator_tells_of_a_changed_concurrency);
     suite_add(suite, rewording_leaves_unexpected_texts_alone);
     return check_main(suite);
 }

@@ -340,8 +340,8 @@ START_TEST(a_client_that_never_reconnects_gets_the_first_outcome)
     produce_expecting(0, 0);
     produce_expecting(1, 0);
     produce_expecting(2, 0);
-    cluster_error(&cluster, take_id(), WIRE_UNKNOWN_MESSAGE);
-    ck_assert_ptr_nonnull(strstr(expect_result(WEIR_ERR_UNSUPPORTED)->text, "too old"));
+    cluster_error(&cluster, take_id(), WIRE_NEEDS_UPGRADE);
+    expect_result(WEIR_ERR_UNSUPPORTED);
     cluster_error(&cluster, take_id(), WIRE_NO_LEADER);
     expect_result(WEIR_ERR_BUSY);
     produce_expecting(3, 0); // is never sent
@@ -590,11 +590,10 @@ START_TEST(a_conflict_after_an_unanswered_cancel_leaves_its_outcome_unknown)
 }
 END_TEST
 
-static void move_to(const char *address, uint32_t features)
+static void move_to(const char *address)
 {
     cluster_lose(&cluster);
     cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
-    cluster.features = features;
     cluster_greet(&cluster, address);
 }
 
@@ -612,7 +611,7 @@ START_TEST(new_connection_names_the_last_id_until_it_has_a_later_one)
 {
     begin((struct weir_options){0});
     write_numbered(OUTCOME_STORED, 5);
-    move_to("b:2", FEATURE_LAST_ID);
+    move_to("b:2");
     struct last_id sent = write_numbered(OUTCOME_REPEATED, 2);
     ck_assert(sent.id.counter == 105 && sent.id.actor == SERIES);
     ck_assert_int_eq(sent.cluster.bytes[0], cluster.cluster);
@@ -624,10 +623,8 @@ START_TEST(new_connection_names_the_last_id_until_it_has_a_later_one)
     expect_result(0);
     expect_result(0);
     ck_assert(event_id_is_none(write_numbered(OUTCOME_REPEATED, 2).id));
-    move_to("a:1", FEATURE_LAST_ID);
+    move_to("a:1");
     ck_assert_uint_eq(write_numbered(OUTCOME_STORED, 20).id.counter, 111);
-    move_to("b:2", 0);
-    ck_assert(event_id_is_none(write_numbered(OUTCOME_STORED, 21).id));
     cluster_deinit(&cluster);
 }
 END_TEST

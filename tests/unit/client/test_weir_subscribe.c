@@ -57,17 +57,15 @@ static struct request resume_at(struct scripted_cluster *cluster, const char *ad
     cluster_greet(cluster, address);
     struct request request = cluster_take(cluster, REQUEST_SUBSCRIBE);
     cluster_position(cluster, REPLY_SUBSCRIBED, request.id, "@1.1", 0);
-    ck_assert_int_eq(cluster_expect(cluster, WEIR_NOTICE_SUBSCRIBED)->has_safe_points,
-                     cluster->features != 0);
+    ck_assert(cluster_expect(cluster, WEIR_NOTICE_SUBSCRIBED)->has_safe_points);
     return request;
 }
 
-START_TEST(safe_points_need_a_node_that_offers_them_and_has_the_open_produces)
+START_TEST(safe_points_need_a_node_that_has_the_open_produces)
 {
     struct scripted_cluster cluster;
     uint64_t id;
     cluster_init(&cluster, NULL);
-    cluster.features = FEATURE_SAFE_POINTS;
     cluster_greet(&cluster, "a:1");
     struct weir_subscribe_options options = {.size = sizeof options, .safe_point_events = 7};
     cluster_subscribe(&cluster, &options, &id);
@@ -81,8 +79,6 @@ START_TEST(safe_points_need_a_node_that_offers_them_and_has_the_open_produces)
     cluster_position(&cluster, DELIVERY_MARK, request.id, "@1.1", MARK_SAFE);
     ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_MARK)->mark->kind, WEIR_MARK_SAFE);
     ck_assert_uint_eq(resume_at(&cluster, "a:1").subscribe.after.cursor.length, 0);
-    cluster.features = 0;
-    ck_assert_uint_eq(resume_at(&cluster, "b:2").subscribe.safe_point_events, 0);
     cluster_deinit(&cluster);
 }
 END_TEST
@@ -438,7 +434,7 @@ int main(void)
     suite_add(suite, everything_that_a_node_offers_can_be_asked_for);
     suite_add(suite, what_cannot_be_asked_for_is_refused_with_a_reason);
     suite_add(suite, marks_and_ends_are_told);
-    suite_add(suite, safe_points_need_a_node_that_offers_them_and_has_the_open_produces);
+    suite_add(suite, safe_points_need_a_node_that_has_the_open_produces);
     suite_add(suite, a_limit_counts_over_connections);
     suite_add(suite, one_that_is_stopped_ends_also_without_a_connection);
     suite_add(suite, a_node_that_stops_hands_over_to_the_next);

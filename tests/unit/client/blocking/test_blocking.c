@@ -8,6 +8,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
+#include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/base/limits.h"
 #include "proto/wire/frame.h"
@@ -76,6 +77,7 @@ static void *greet(void *unused)
         .id = receive_request(REQUEST_HELLO),
         .cursor = bytes_of("\x80", 1),
         .hello = {.version = 1,
+                  .features = NODE_FEATURES_REQUIRED,
                   .server_version = bytes_of_text("weir test"),
                   .actor = 1,
                   .cluster_name = bytes_of_text("test"),

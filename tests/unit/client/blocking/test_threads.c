@@ -12,6 +12,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/base/limits.h"
 #include "proto/model/chunk.h"
@@ -57,6 +58,7 @@ static void on_hello(struct served *served, const struct request *request)
     answer(served, (struct reply){.kind = REPLY_HELLO,
                                   .id = request->id,
                                   .hello = {.version = 1,
+                                            .features = NODE_FEATURES_REQUIRED,
                                             .server_version = bytes_of_text("weir test"),
                                             .actor = 1,
                                             .cluster_name = bytes_of_text("test"),

@@ -2,6 +2,7 @@
 // second, ... allocation fails: it says so or goes on, and an event that it was told to be
 // acknowledged was handed out to it. Nothing is lost (the address sanitizer looks).
 
+#include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/model/subscription_row.h"
 #include "proto/wire/message.h"
@@ -30,6 +31,7 @@ static struct buffer hello(void)
     add(&out, HELLO,
         (struct reply){.kind = REPLY_HELLO,
                        .hello = {.version = 1,
+                                 .features = NODE_FEATURES_REQUIRED,
                                  .cluster = bytes_of("0123456789abcdef", 16),
                                  .node = bytes_of("0123456789abcdef", 16),
                                  .data_bytes_max = 1000}});

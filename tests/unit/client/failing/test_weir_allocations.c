@@ -2,6 +2,7 @@
 // ... allocation fails: it says so or goes on, hands no event out twice, gives each produce one
 // result at most, and loses nothing (the address sanitizer looks).
 
+#include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/wire/message.h"
 #include "tests/unit/client/failing/failing_allocations.h"
@@ -33,6 +34,7 @@ static struct buffer node_side(uint64_t first)
         (struct reply){.kind = REPLY_HELLO,
                        .cursor = empty,
                        .hello = {.version = 1,
+                                 .features = NODE_FEATURES_REQUIRED,
                                  .cluster = bytes_of("0123456789abcdef", 16),
                                  .node = bytes_of("0123456789abcdef", 16),
                                  .data_bytes_max = 1000}});
