@@ -90,9 +90,6 @@ static int show_clients(const struct cli *cli, struct weir *weir, enum format fo
     if (status != 0) {
         return status;
     }
-    if (result->err == WEIR_ERR_UNSUPPORTED) {
-        return cli_fail(result->err, "this node is too old to count its clients: upgrade it");
-    }
     if (result->err != 0) {
         return cli_fail(result->err, result->text);
     }

@@ -128,10 +128,6 @@ static int act(const struct cli *cli, const struct cluster_options *options, str
         cli_remark(cli, "%s: waiting for the members of the cluster", options->action);
     }
     int status = ask(cli, options, weir, &result);
-    if (result && result->err == WEIR_ERR_UNSUPPORTED) {
-        cli_say("this node runs a version of weir without '%s': upgrade this node first",
-                options->action);
-    }
     return status != 0 ? status : output_end(output, print_answer(output, options, result));
 }
 

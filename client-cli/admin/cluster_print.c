@@ -301,8 +301,7 @@ static int print_unknown(struct output *output, const struct cluster_table *tabl
     if (!is_any) {
         return 0;
     }
-    return output_text(output, " (%s)\n",
-                       is_connected ? "versions up to 0.3.0 do not share alarms" : "no link");
+    return output_text(output, " (%s)\n", is_connected ? "not reported yet" : "no link");
 }
 
 static int print_health_of_others(struct output *output, const struct cluster_table *table)

@@ -58,24 +58,12 @@ static int add_row(struct follower_list *list, const struct weir_follower *row)
     return 0;
 }
 
-static int wait_for(struct weir *weir, uint64_t ticket, const struct weir_result **result_out,
-                    struct reason *reason)
-{
-    int outcome = answer_await_success(weir, 0, ticket, -1, result_out, reason);
-    if (outcome == WEIR_ERR_UNSUPPORTED) {
-        return reason_set(reason, outcome,
-                          "this node is too old to list followers: upgrade it, or use "
-                          "`weir subscriptions list'");
-    }
-    return outcome;
-}
-
 static int take_row(struct follower_list *list, struct weir *weir, uint64_t ticket,
                     struct reason *reason)
 {
     const struct weir_result *result = NULL;
     const struct weir_follower *row;
-    int outcome = wait_for(weir, ticket, &result, reason);
+    int outcome = answer_await_success(weir, 0, ticket, -1, &result, reason);
     if (outcome != 0) {
         // It was deleted meanwhile.
         return outcome == WEIR_ERR_NOT_FOUND ? 0 : outcome;
@@ -122,7 +110,7 @@ static int turn_page(struct name_page *page, struct weir *weir, struct reason *r
     if (outcome != 0) {
         return reason_set(reason, outcome, "%s", weir_reason_text(weir));
     }
-    outcome = wait_for(weir, ticket, &result, reason);
+    outcome = answer_await_success(weir, 0, ticket, -1, &result, reason);
     if (outcome != 0) {
         return outcome;
     }

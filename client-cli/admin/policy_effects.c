@@ -1,6 +1,5 @@
-// The command line compares the policies itself, so this works with older nodes too. Where it
-// cannot tell whether two patterns or limits conflict, it reports them: a needless line is better
-// than a silent loss.
+// The command line compares the policies itself. Where it cannot tell whether two patterns or
+// limits conflict, it reports them: a needless line is better than a silent loss.
 //
 // In JSON, `replaces` has the old limits, and `cuts_short` and `cut_short_by` the overlapping
 // policies. `blobs`, `programs`, `links` and `connectors` count those that the pattern matches, or

@@ -317,14 +317,7 @@ static int request_action(const struct cli *cli, struct weir *weir,
 {
     uint64_t ticket = 0;
     int err = weir_retention(weir, action, NULL, &ticket);
-    *result_out = NULL;
-    int status = cli_result(cli, weir, err, ticket, result_out);
-    if (action->done_by_count > 0 && *result_out && (*result_out)->err == WEIR_ERR_UNSUPPORTED) {
-        cli_say("no policy was set: %s, and format 3",
-                action->keep_after_done_ms != 0 ? "--keep-after-done needs nodes newer than 1.0.0"
-                                                : "--done-by needs nodes newer than 0.3.0");
-    }
-    return status;
+    return cli_result(cli, weir, err, ticket, result_out);
 }
 
 static int confirm_policy(const struct cli *cli, struct weir *weir, const struct options *options,

@@ -113,7 +113,7 @@ static int print_log(struct output *output, const struct weir_node_status *statu
     char log[BYTES_TEXT_SIZE];
     char compaction[BYTES_TEXT_SIZE];
     if ((status->log_bytes | status->removals_pending | status->compaction_bytes) == 0) {
-        return 0; // the node is too old to say
+        return 0; // the token may not see these numbers
     }
     bytes_format(status->log_bytes, log);
     bytes_format(status->compaction_bytes, compaction);

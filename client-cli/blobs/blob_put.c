@@ -62,7 +62,7 @@ static int compare_part(void *context, uint64_t offset, struct bytes data)
     return bytes_equal(data, buffer_bytes(&source->data)) ? 0 : BLOB_DAMAGED;
 }
 
-// A node that does not tell, such as one of 0.3.0 to a token with few rights, may have a policy.
+// A node that refuses the question may have a policy.
 static int ask_for_policy(struct blob *blob, bool *has_policy_out)
 {
     const struct weir_retention_action action = {

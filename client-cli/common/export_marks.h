@@ -2,8 +2,8 @@
 // {"mark":"pattern","pattern":"/a/**"} for each that chose its namespaces, then now and again
 // {"mark":"cursor","cursor":"@..."}, and {"mark":"end","cursor":"@..."} behind the last.
 // A cursor covers all events before it, so an export goes on behind the last of them.
-// Without patterns, the token's rights choose the namespaces. They follow the first line (not in
-// 0.2.0): {"mark":"reads","pattern":"/a/**"} for each right, or {"mark":"reads","type":"all"}.
+// Without patterns, the token's rights choose the namespaces. They may follow the first line:
+// {"mark":"reads","pattern":"/a/**"} for each right, or {"mark":"reads","type":"all"}.
 // A restored cluster then names that of its backup: {"mark":"restored","cluster":"UUID"}.
 #pragma once
 

@@ -131,7 +131,7 @@ static int ask_node(struct weir *weir, const struct version_vector *position,
     }
     if (result->err == WEIR_ERR_DENIED || result->err == WEIR_ERR_UNSUPPORTED) {
         *finding_out = (struct position_finding){.verdict = POSITION_REACHED};
-        return 0; // an old node, or one with --read-only
+        return 0; // a derived token, or a node with --read-only
     }
     if (result->err != 0) {
         return reason_set(reason, result->err, "%s", result->text);
@@ -184,7 +184,6 @@ static int check_vector(struct weir *weir, const struct version_vector *position
         *finding_out = first;
         return 0;
     }
-    // The wait also lets a node up to 1.0.0 that has just started make its first promise.
     const struct weir_result *result;
     uint64_t ticket = 0;
     int err = position_send_wait(weir, position, CATCH_UP_MS, true, &ticket);

@@ -24,9 +24,9 @@ struct position_finding {
 // Asks the connected node about a cursor, which may have accounted removals. Call it after each
 // connection, before the bookmark moves. It needs no right, and takes no notice from the client.
 // Unless the position is reached, it waits a second for the events. While the actor is linked, it
-// waits up to 25 s, and the position is then ahead. Nodes up to 1.0.0 answer only tokens that may
-// monitor; without an answer the position counts as reached. Returns 0, WEIR_WOKEN, or an error of
-// libweir with a reason; ERR_INVALID: not a cursor.
+// waits up to 25 s, and the position is then ahead. If the node refuses the question, the position
+// counts as reached. Returns 0, WEIR_WOKEN, or an error of libweir with a reason; ERR_INVALID: not
+// a cursor.
 int position_check(struct weir *weir, const char *cursor, struct position_finding *finding_out,
                    struct reason *reason) MUST_CHECK;
 

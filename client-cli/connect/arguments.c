@@ -386,7 +386,8 @@ static const struct option_row connect_rows[] = {
      AS_FLAG(struct connect_arguments, options.starts_over)},
     {"message-ids", 0, "FORM", NULL,
      "unique: the ids of messages differ between clusters. plain: they are the events' ids "
-     "(default: unique, but plain for a position or subscription of version 1.1.0)",
+     "(default: unique, but an existing position or subscription keeps the form that it began "
+     "with)",
      AS_CHOICE(struct connect_arguments, options.message_ids, unique_or_plain)},
     {"remote-ca", 0, "FILE", NULL, "Trust these authorities for amqps:// or https://",
      AS_TEXT(struct connect_arguments, options.remote_ca), .complete = COMPLETE_FILE},

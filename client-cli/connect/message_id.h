@@ -5,7 +5,7 @@
 
 enum { MESSAGE_ID_SIZE = WEIR_ID_TEXT_SIZE + sizeof "-0123456789abcdef" - 1 };
 
-// Zero-initialised gives plain ids: those of the events, as version 1.1.0 sends them.
+// Zero-initialised gives plain ids: those of the events.
 struct message_ids {
     bool follows_retries; // a plain id is that of a retry's original; for webhooks
     size_t origins_count;

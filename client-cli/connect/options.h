@@ -44,7 +44,7 @@ struct connect_options {
     } webhook;
 };
 
-// `by_default` is false for a connector that version 1.1.0 has created.
+// `by_default` is false for a connector whose stored state has no mark of unique ids.
 static inline bool connect_ids_are_unique(const struct connect_options *options, bool by_default)
 {
     return options->message_ids == CONNECT_IDS_AS_CREATED

@@ -1,4 +1,4 @@
-// Creates the tables of an outbox, and brings those of version 1.1.0 up to date.
+// Creates the tables of an outbox, and brings existing ones up to date.
 #pragma once
 
 #include "client-cli/connect/database.h"
@@ -14,7 +14,7 @@ enum run_outcome outbox_table_query(struct connect_run *run, struct database *da
 // Creates the missing tables, and checks that the role can read all rows of the outbox.
 enum run_outcome outbox_table_create(struct connect_run *run, struct database *database) MUST_CHECK;
 
-// Removes the trigger of version 1.1.0 as far as the rights and locks allow. Prints how to remove a
+// Removes an obsolete trigger as far as the rights and locks allow. Prints how to remove a
 // trigger that still sends notifications.
 enum run_outcome outbox_table_drop_trigger(struct connect_run *run,
                                            struct database *database) MUST_CHECK;

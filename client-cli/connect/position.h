@@ -6,10 +6,10 @@
 
 // Zero-initialised is that of a first run.
 struct connect_position {
-    uint64_t version;                  // each write adds 1
-    uint64_t definition;               // a hash of everything that must not change between runs
-    uint32_t owner;                    // of the bookmark; chosen at the first run
-    bool has_unique_ids;               // for a broker; likewise, and false from version 1.1.0
+    uint64_t version;    // each write adds 1
+    uint64_t definition; // a hash of everything that must not change between runs
+    uint32_t owner;      // of the bookmark; chosen at the first run
+    bool has_unique_ids; // for a broker; likewise, and false if the position does not say
     char cluster[WEIR_UUID_TEXT_SIZE]; // in which it was written
     // Owned, and only set by a database's `load`: the cursor of the last batch that had events.
     char *applied;

@@ -1,5 +1,5 @@
-// The rows of weir_definitions, which say from which file a projection's tables were made. Version
-// 1.1.0 wrote none, so a record may be empty.
+// The rows of weir_definitions, which say from which file a projection's tables were made. Tables
+// may exist without such rows, so a record may be empty.
 #pragma once
 
 #include "client-cli/connect/projection_state.h"
@@ -10,7 +10,7 @@ enum run_outcome record_load(struct projection *projection);
 enum record_cause {
     RECORD_CREATED, // `setup` has just run
     RECORD_KEPT,    // the tables stay, with another file or other rows
-    RECORD_FOUND,   // the tables are from version 1.1.0
+    RECORD_FOUND,   // the tables exist, but have no record
 };
 
 // Replaces the stored record, in the open transaction. The loaded one stays.

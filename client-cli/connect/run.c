@@ -141,8 +141,8 @@ enum run_outcome run_check_node(struct connect_run *run, int result)
     }
 }
 
-// Nodes up to version 1.1.0 and large minorities do not say that they are cut off, but refuse a
-// barrier. Other refusals say nothing about the peers: the cluster may be too old for barriers.
+// The nodes of a large minority do not say that they are cut off, but refuse a barrier. Other
+// refusals say nothing about the peers: the cluster's format may be too low for barriers.
 enum run_outcome run_check_barrier(struct connect_run *run)
 {
     const struct weir_request_options options = {.size = sizeof options, .never_moves = true};

@@ -473,7 +473,7 @@ static int prepare_ids(struct webhook *webhook)
                                    ONCE_OUTAGES_MAX, &webhook->ids);
     }
     if (webhook->options->message_ids == CONNECT_IDS_AS_CREATED) {
-        cli_remark(webhook->cli, "this subscription was created by hand or by version 1.1.0, so "
+        cli_remark(webhook->cli, "this subscription was created by hand or for plain ids, so "
                                  "other clusters may send the same ids; see --message-ids");
     }
     return 0;

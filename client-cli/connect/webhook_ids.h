@@ -6,7 +6,7 @@
 #include "client-cli/connect/options.h"
 
 // A webhook creates its subscription with this queue, which leaves room for the events behind held
-// ones. The odd value also tells it from those that version 1.1.0 or a user has created: a worker's
+// ones. The odd value also tells it from those with plain ids, such as a user creates: a worker's
 // token can store nothing else, and a definition has no field for a mark. So it must never change.
 enum { WEBHOOK_QUEUE = 16381 };
 

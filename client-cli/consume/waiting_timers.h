@@ -10,7 +10,7 @@ struct waiting_timers {
 };
 
 // Counts the timers of the namespaces that match any of the patterns. Without patterns, it counts
-// all timers. An error ends the count silently, because the node may be too old to have timers.
+// all timers. An error ends the count silently, because the cluster's format may lack timers.
 struct waiting_timers waiting_timers_count(struct weir *weir, const struct patterns *patterns);
 
 // Says nothing if there are no timers, or with --quiet.

@@ -7,7 +7,7 @@
 #include "proto/base/bookmark_name.h"
 
 enum bookmark_kind {
-    BOOKMARK_UNOWNED, // made by hand, or by a link of version 1.0.0
+    BOOKMARK_UNOWNED, // made by hand, or by a link that recorded no owner
     BOOKMARK_LINK,
     BOOKMARK_HALTED_LINK,
     BOOKMARK_ARCHIVE,
@@ -74,8 +74,8 @@ int bookmark_send_delete(const char *name, struct weir *weir, uint64_t *ticket_o
 int bookmark_move(const struct bookmark *bookmark, struct weir *weir, const char *cursor,
                   struct reason *reason) MUST_CHECK;
 
-// Moves this archive's bookmark to the beginning, unless the node has reached it. Version 1.0.0
-// moves it to a position that is ahead, and a policy then removes new events.
+// Moves this archive's bookmark to the beginning, unless the node has reached it. A stored
+// bookmark may be ahead of the node, and a policy would then remove new events.
 int bookmark_take_back(const struct bookmark *bookmark, struct weir *weir,
                        struct reason *reason) MUST_CHECK;
 

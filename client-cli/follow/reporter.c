@@ -196,8 +196,7 @@ static void send_report(struct reporter *reporter, const struct report *report)
     if (outcome != 0 && outcome != WEIR_ERR_NOT_FOUND) {
         reporter->first_address++; // another node may do better
     }
-    bool is_answered =
-        outcome == 0 || outcome == WEIR_ERR_NOT_FOUND || outcome == WEIR_ERR_UNSUPPORTED;
+    bool is_answered = outcome == 0 || outcome == WEIR_ERR_NOT_FOUND;
     if (is_answered && config->update_bookmark && report->phase == PHASE_RUNNING &&
         config->update_bookmark(config->context, weir, outcome == WEIR_ERR_NOT_FOUND)) {
         (void)request_report(reporter, weir, report);

@@ -170,8 +170,7 @@ static int open_source(struct import *import)
 static int check_name(void *context, const char *name, struct reason *reason)
 {
     const struct import *import = context;
-    bool is_new_node = import->records.are_readable;
-    return import_target_check_name(&import->target, name, is_new_node, reason);
+    return import_target_check_name(&import->target, name, reason);
 }
 
 static int check_copy(void *context, const char *name, struct weir_id old, struct reason *reason)

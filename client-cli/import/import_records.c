@@ -62,7 +62,6 @@ static int load_of_writer(struct import_records *records, struct producer *produ
             continue;
         }
         records->due = instant_add(clock_now(), duration_ms(PERIOD_MS));
-        records->are_readable = notice->end->err == 0;
         if (notice->end->err == 0 || notice->end->err == WEIR_ERR_DENIED) {
             return 0;
         }
@@ -144,12 +143,6 @@ int import_records_finish(struct import_records *records, struct producer *produ
 int import_records_report(const struct import_records *records)
 {
     if (records->err == 0) {
-        return STATUS_OK;
-    }
-    if (records->err == WEIR_ERR_INVALID) {
-        cli_say(
-            "the node is too old to remember imports, so a later import stores the events again "
-            "that are removed meanwhile. Upgrade it, and repeat this import");
         return STATUS_OK;
     }
     cli_say("the cluster has not noted which events are imported: %s. Repeat the import before any "

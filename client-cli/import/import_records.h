@@ -6,7 +6,6 @@
 // Set `copies`, and leave the other members zero. It outlives connections.
 struct import_records {
     struct copies *copies;
-    bool are_readable;    // a node of 0.3.0 denies them to a token with few rights
     struct instant due;   // of the next record, while the import runs
     int err;              // of the first record that was refused; no others are sent then
     struct reason reason; // of `err`
@@ -15,7 +14,7 @@ struct import_records {
 // These functions return 0, or the exit status after saying why. They set producer->is_lost if the
 // connection is lost.
 
-// Reads the target's records. A node that is too old to keep records has none.
+// Reads the target's records.
 int import_records_load(struct import_records *records, struct producer *producer);
 
 // Sends the unsaved ids a few times a second. `idle_fd` is the input if the import is about to wait

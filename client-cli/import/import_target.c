@@ -109,7 +109,7 @@ static bool is_in_subtree(const struct glob *right, const char *name)
 }
 
 int import_target_check_name(const struct import_target *target, const char *name,
-                             bool has_read_dots, struct reason *reason)
+                             struct reason *reason)
 {
     if (namespace_is_imports(bytes_of_text(name))) {
         return reason_set(reason, ERR_INVALID, "%s is reserved for the system", name);
@@ -119,8 +119,7 @@ int import_target_check_name(const struct import_target *target, const char *nam
     }
     for (size_t i = 0; i < readable_count(target); i++) {
         const struct glob *right = readable_at(target, i);
-        if (glob_matches(right, bytes_of_text(name)) ||
-            (has_read_dots && is_in_subtree(right, name))) {
+        if (glob_matches(right, bytes_of_text(name)) || is_in_subtree(right, name)) {
             return 0;
         }
     }

@@ -32,7 +32,6 @@ int import_target_read_again(struct import_target *target, struct producer *prod
 // Returns as import_target_read.
 int import_target_read_rest(struct import_target *target, struct producer *producer);
 
-// ERR_INVALID with a reason if the events of this namespace could not be read. `has_read_dots`: the
-// node has also sent the names with leading dots that the token may read, which 0.3.0 does not.
+// ERR_INVALID with a reason if the events of this namespace could not be read.
 int import_target_check_name(const struct import_target *target, const char *name,
-                             bool has_read_dots, struct reason *reason) MUST_CHECK;
+                             struct reason *reason) MUST_CHECK;

@@ -296,12 +296,11 @@ static int choose_step(struct copier *copier, struct instant now)
 
 // --- The source --------------------------------------------------------------------------------
 
-int copier_on_subscribed(struct copier *copier, const char *cursor, bool has_safe_points,
-                         struct instant now)
+int copier_on_subscribed(struct copier *copier, const char *cursor, struct instant now)
 {
     assert(copier->step == COPIER_SUBSCRIBE);
     copier->subscribed_at = now;
-    copier_safety_note_subscribed(copier, has_safe_points);
+    copier_safety_note_subscribed(copier);
     copier_stall_note_subscribed(copier);
     copier_echo_forget_routes(copier);
     copier->has_waited = false;
@@ -372,11 +371,7 @@ int copier_on_event(struct copier *copier, const struct weir_event *event,
     }
     copy.skipped = copier->skipped;
     copier->skipped = 0;
-    int err = link_batch_take(&copier->batch, &copy);
-    if (copier->safety.points == COPIER_SAFE_NONE) {
-        link_batch_note_safe_point(&copier->batch);
-    }
-    return err;
+    return link_batch_take(&copier->batch, &copy);
 }
 
 int copier_on_gone(struct copier *copier, const struct weir_gone *gone)

@@ -94,11 +94,7 @@ struct copier_stall {
 
 // The safe points that the source sends.
 struct copier_safety {
-    enum {
-        COPIER_SAFE_NONE,   // the node is too old, so a transaction may end after any copy
-        COPIER_SAFE_SPARSE, // after many events, which is faster
-        COPIER_SAFE_DENSE,  // wherever the node knows one
-    } points;
+    bool are_dense; // wherever the node knows one; otherwise after many events, which is faster
     size_t dense_copies; // so many further copies need dense points
 };
 
@@ -217,9 +213,8 @@ bool copier_accepts_finding(struct copier *copier, const struct position_finding
 // The subscription's option `safe_point_events`.
 uint64_t copier_safe_point_events(const struct copier *copier);
 
-// `cursor` is the place where the subscription begins. `has_safe_points`: the node sends them.
-int copier_on_subscribed(struct copier *copier, const char *cursor, bool has_safe_points,
-                         struct instant now) MUST_CHECK;
+// `cursor` is the place where the subscription begins.
+int copier_on_subscribed(struct copier *copier, const char *cursor, struct instant now) MUST_CHECK;
 
 // Ends COPIER_COLLECT before its first notice. The target may come back with an older position, so
 // the copier connects again although it has nothing to send.

@@ -20,12 +20,9 @@ uint64_t copier_safe_point_events(const struct copier *copier)
     return copier->safety.dense_copies > 0 ? 1 : SPARSE_EVENTS;
 }
 
-void copier_safety_note_subscribed(struct copier *copier, bool has_safe_points)
+void copier_safety_note_subscribed(struct copier *copier)
 {
-    struct copier_safety *safety = &copier->safety;
-    safety->points = !has_safe_points           ? COPIER_SAFE_NONE
-                     : safety->dense_copies > 0 ? COPIER_SAFE_DENSE
-                                                : COPIER_SAFE_SPARSE;
+    copier->safety.are_dense = copier->safety.dense_copies > 0;
 }
 
 bool copier_awaits_safe_point(const struct copier *copier)
@@ -42,7 +39,7 @@ void copier_on_safe_point(struct copier *copier)
 bool copier_safety_want_dense(struct copier *copier)
 {
     copier->safety.dense_copies = DENSE_COPIES;
-    return copier->safety.points == COPIER_SAFE_SPARSE;
+    return !copier->safety.are_dense;
 }
 
 void copier_safety_note_stored(struct copier *copier)
@@ -63,6 +60,5 @@ void copier_safety_note_stored(struct copier *copier)
 
 bool copier_safety_is_too_dense(const struct copier *copier)
 {
-    return copier->safety.points == COPIER_SAFE_DENSE && copier->safety.dense_copies == 0 &&
-           copier->batch.count == 0;
+    return copier->safety.are_dense && copier->safety.dense_copies == 0 && copier->batch.count == 0;
 }

@@ -47,7 +47,7 @@ void copier_echo_describe_twins(const struct link_lineage *copy, struct weir_id 
 // The next event of each route is then looked up at the target again.
 void copier_echo_forget_routes(struct copier *copier);
 
-void copier_safety_note_subscribed(struct copier *copier, bool has_safe_points);
+void copier_safety_note_subscribed(struct copier *copier);
 void copier_safety_note_stored(struct copier *copier);
 
 // Makes the next subscriptions ask for dense safe points. Returns whether the present one has only

@@ -238,9 +238,8 @@ static int subscribe_source(struct direction *direction)
     if (outcome == 0) {
         outcome = link_end_read_cursor(source, &cursor);
     }
-    return outcome != 0
-               ? report_failure(direction, source, outcome)
-               : copier_on_subscribed(copier, cursor, source->has_safe_points, clock_now());
+    return outcome != 0 ? report_failure(direction, source, outcome)
+                        : copier_on_subscribed(copier, cursor, clock_now());
 }
 
 // A first position or a reset ties the link to the two clusters that happen to be connected.
@@ -267,7 +266,7 @@ static int send_probe(struct link_end *source)
     return err == 0 ? 0 : link_end_fail(source, err, weir_reason_text(source->weir));
 }
 
-// Other errors say nothing about the node's peers: its cluster may be too old for barriers.
+// Other errors say nothing about the node's peers: its format may be too low for barriers.
 static void take_result(struct direction *direction, const struct weir_result *result)
 {
     bool is_refused = result->err == WEIR_ERR_BUSY || result->err == WEIR_ERR_FULL;

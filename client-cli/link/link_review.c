@@ -80,8 +80,8 @@ static int count_passed(struct link_end *source, struct copier *copier)
     return outcome;
 }
 
-// The source counts in a dry run of the bookmark's creation. A node of 1.0.0 cannot count. If the
-// link cannot create the bookmark, its start lets no policy remove anything.
+// The source counts in a dry run of the bookmark's creation. If the link cannot create the
+// bookmark, as at a node with --read-only, its start lets no policy remove anything.
 static int count_doomed(struct link_end *source, struct copier *copier)
 {
     char name[sizeof LINK_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];

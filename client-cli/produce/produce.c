@@ -441,8 +441,7 @@ static int produce_drafts(struct producer *producer, const struct weir_draft *dr
     return producer_finish(producer);
 }
 
-// A leader of version 1.2.0 tells only the id of a repeat, so the node is asked whether a timer
-// waits under it.
+// The result of a repeat does not say why no timer waits under its id, so the node is asked.
 static void warn_if_no_timer_waits(const struct producer *producer)
 {
     char id[WEIR_ID_TEXT_SIZE];

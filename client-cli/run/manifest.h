@@ -36,7 +36,7 @@ enum manifest_field {
     MANIFEST_FROM,
     MANIFEST_SINCE, // in UTC, so that it means the same on every machine and every day
     MANIFEST_GROUP_KEY,
-    MANIFEST_FALLBACK, // FALLBACK_UNRUNNABLE; the default is not written, so that 1.1.0 can read it
+    MANIFEST_FALLBACK, // FALLBACK_UNRUNNABLE; the default is not written
     MANIFEST_FIELDS_COUNT,
 };
 

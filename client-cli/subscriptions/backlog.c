@@ -144,7 +144,7 @@ static void warn_if_cut_off(struct weir *weir)
     }
 }
 
-// Nodes up to 1.1.0 refuse the report, which changes nothing for the jobs.
+// A refusal of the report changes nothing for the jobs.
 void backlog_report_end(const struct backlog *backlog, struct weir *weir)
 {
     const struct weir_result *result;

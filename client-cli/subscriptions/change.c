@@ -13,7 +13,6 @@
 enum { QUESTION_SIZE = 1024 };
 
 struct preview {
-    bool is_supported; // nodes up to 1.0.0 cannot count
     struct skipped_jobs jobs;
     uint64_t stale_events; // counted by the node, but the coordinator knows them to be finished
     struct reason text;
@@ -48,7 +47,7 @@ static int find_preview(const struct cli *cli, struct weir *weir,
     change.is_dry_run = true;
     int err = weir_subscriptions_change(weir, &change, &options->request, &ticket);
     int status = cli_answer(cli, weir, err, ticket, &result);
-    if (status != 0 || result->err == WEIR_ERR_UNSUPPORTED) {
+    if (status != 0) {
         return status;
     }
     if (result->err != 0) {
@@ -58,7 +57,6 @@ static int find_preview(const struct cli *cli, struct weir *weir,
         cli_say("nothing was done: the node's answer cannot be read");
         return STATUS_FAILURE;
     }
-    preview->is_supported = true;
     preview->jobs = (struct skipped_jobs){.events = skipped->events,
                                           .removed = skipped->removed,
                                           .is_at_least = skipped->is_at_least,
@@ -67,7 +65,7 @@ static int find_preview(const struct cli *cli, struct weir *weir,
     reason_set(&preview->text, 0, "%s", result->remark ? result->remark : "");
     if (change.kind == WEIR_CHANGE_RESET && skipped->events > 0 && !skipped->is_at_least &&
         skipped->is_from_checkpoint && has_no_lag(weir, change.name)) {
-        *preview = (struct preview){.is_supported = true, .stale_events = preview->jobs.events};
+        *preview = (struct preview){.stale_events = preview->jobs.events};
     }
     return *cli->signal ? cli_status_of_signal(cli) : 0;
 }
@@ -75,10 +73,6 @@ static int find_preview(const struct cli *cli, struct weir *weir,
 static int print_preview(struct output *output, enum format format, const struct preview *preview)
 {
     const char *text = preview->text.text;
-    if (!preview->is_supported) {
-        cli_say("nothing was done: --dry-run needs a node that is newer than 1.0.0");
-        return cli_status(WEIR_ERR_UNSUPPORTED);
-    }
     if (format != FORMAT_JSON) {
         return output_end(
             output, output_text(output, "%s\n",
@@ -119,22 +113,6 @@ static int confirm_change(const struct cli *cli, const struct change_options *op
     return confirm(cli, question, options->is_sure);
 }
 
-static int ask_older_node(struct weir *weir, const struct change_options *options,
-                          uint64_t *ticket_out)
-{
-    const struct weir_change *change = &options->change;
-    const struct weir_request_options *how = &options->request;
-    switch (change->kind) {
-    case WEIR_CHANGE_CREATE:
-        return weir_subscriptions_create(weir, change->name, change->definition, how, ticket_out);
-    case WEIR_CHANGE_RESET:
-        return weir_subscriptions_reset(weir, change->name, change->definition, how, ticket_out);
-    case WEIR_CHANGE_DELETE:
-        return weir_subscriptions_delete(weir, change->name, how, ticket_out);
-    }
-    return WEIR_ERR_INVALID;
-}
-
 static int apply_change(const struct cli *cli, struct weir *weir,
                         const struct change_options *options, const struct preview *preview,
                         struct output *output)
@@ -150,9 +128,7 @@ static int apply_change(const struct cli *cli, struct weir *weir,
     // Jobs may have arrived since the dry run, and nobody has confirmed their loss.
     checked.must_be_harmless =
         !options->is_sure && !may_lose_jobs(&preview->jobs) && preview->stale_events == 0;
-    int err = preview->is_supported
-                  ? weir_subscriptions_change(weir, change, &options->request, &ticket)
-                  : ask_older_node(weir, options, &ticket);
+    int err = weir_subscriptions_change(weir, change, &options->request, &ticket);
     int status = cli_answer(cli, weir, err, ticket, &result);
     if (status != 0) {
         return status;
@@ -199,11 +175,6 @@ static int apply_tuning(const struct cli *cli, struct weir *weir,
     }
     if (status != 0 || result->err == 0) {
         return status;
-    }
-    if (result->err == WEIR_ERR_UNSUPPORTED) {
-        cli_say("%s", tuning.pause != 0 || tuning.rate_events != 0
-                          ? "--pause, --resume and --rate need all nodes to be newer than 1.1.0"
-                          : "set needs all nodes to be newer than 1.0.0");
     }
     return change_report_refusal(options->change.name, result);
 }

@@ -269,8 +269,7 @@ static void on_acked(struct group_member *member, const struct weir_acked *acked
 {
     uint64_t missing = acked->events > acked->counted ? acked->events - acked->counted : 0;
     if (acked->err == WEIR_ERR_UNSUPPORTED) {
-        cli_say("the event was not parked: that needs all nodes to be newer than 1.1.0, and "
-                "`weir cluster upgrade'");
+        cli_say("the event was not parked: that needs `weir cluster upgrade'");
         member->refused += missing;
         return;
     }

@@ -307,7 +307,7 @@ static int ask_for_some(struct weir *weir, enum format format, struct bytes *nam
     return count;
 }
 
-// The jobs that are parked now. A node of version 1.0.0 cannot tell.
+// The jobs that are parked now.
 static struct cell wait_for_parked(struct weir *weir, uint64_t ticket)
 {
     const struct weir_result *result;

@@ -75,10 +75,10 @@ static uint64_t next_wanted(uint64_t counter)
     return (counter + 1) % MISFIT_EVERY == 0 ? counter + 2 : counter + 1;
 }
 
-// A source with safe points delivers one produce after the other.
+// A source delivers one produce after the other.
 static uint64_t choose_actor(struct world *world, const struct process *process)
 {
-    for (uint64_t actor = 0; world->has_safe_points && actor < ACTORS; actor++) {
+    for (uint64_t actor = 0; world->has_long_produces && actor < ACTORS; actor++) {
         if (process->read[actor] % PRODUCE_EVENTS != 0) {
             return actor;
         }
@@ -90,8 +90,10 @@ static bool sends_safe_point(struct world *world, const struct process *process)
 {
     const uint64_t *read = process->read;
     bool has_caught_up = read[0] == world->produced[0] && read[1] == world->produced[1];
-    return world->has_safe_points && read[0] % PRODUCE_EVENTS == 0 &&
-           read[1] % PRODUCE_EVENTS == 0 &&
+    if (!world->has_long_produces) {
+        return true;
+    }
+    return read[0] % PRODUCE_EVENTS == 0 && read[1] % PRODUCE_EVENTS == 0 &&
            (process->is_dense || has_caught_up || happens(world, 30));
 }
 
@@ -155,7 +157,7 @@ static void check_skipped(struct world *world)
 // Only a produce with a skipped misfit may be stored in pieces.
 static void check_whole(const struct world *world)
 {
-    for (int i = 0; world->has_safe_points && i < ACTORS; i++) {
+    for (int i = 0; world->has_long_produces && i < ACTORS; i++) {
         uint64_t before = world->copied[i] - world->copied[i] % PRODUCE_EVENTS;
         bool has_misfit = before / MISFIT_EVERY != (before + PRODUCE_EVENTS) / MISFIT_EVERY;
         world_require(world, before == world->copied[i] || (has_misfit && !world->waits_at_misfits),
@@ -232,7 +234,7 @@ int world_step(struct world *world, struct process *process)
         parse_cursor(world, copier->next.cursor, process->read);
         world_format_cursor(process->read, cursor);
         process->is_dense = copier_safe_point_events(copier) == 1;
-        return copier_on_subscribed(copier, cursor, world->has_safe_points, world->now);
+        return copier_on_subscribed(copier, cursor, world->now);
     case COPIER_COLLECT:
         return collect(world, process);
     case COPIER_SEND:
@@ -256,7 +258,7 @@ static void turn(struct world *world, bool has_faults)
     uint64_t *produced = &world->produced[random_below(&world->random, ACTORS)];
     world->now.ns += duration_ms((int64_t)random_below(&world->random, 2000)).ns;
     if (has_faults && *produced < EVENTS_MAX && happens(world, 15)) {
-        *produced += world->has_safe_points ? PRODUCE_EVENTS : 1;
+        *produced += world->has_long_produces ? PRODUCE_EVENTS : 1;
     }
     if (has_faults && happens(world, 1)) {
         copier_deinit(&process->copier);
@@ -281,11 +283,12 @@ static bool is_finished(const struct world *world)
            next_wanted(world->copied[1]) > world->produced[1];
 }
 
-void world_run_schedules(bool has_safe_points, bool waits_at_misfits)
+void world_run_schedules(bool has_long_produces, bool waits_at_misfits)
 {
     for (uint64_t seed = 1; seed <= SCHEDULES; seed++) {
-        struct world world = {
-            .seed = seed, .has_safe_points = has_safe_points, .waits_at_misfits = waits_at_misfits};
+        struct world world = {.seed = seed,
+                              .has_long_produces = has_long_produces,
+                              .waits_at_misfits = waits_at_misfits};
         random_init(&world.random, seed);
         for (int i = 0; i < PROCESSES; i++) {
             world_start(&world, &world.processes[i]);

@@ -35,7 +35,7 @@ struct request {
 
 struct world {
     uint64_t seed;
-    bool has_safe_points;
+    bool has_long_produces; // of PRODUCE_EVENTS events; otherwise each event is a produce
     bool waits_at_misfits;
     struct random random;
     struct instant now;
@@ -67,4 +67,4 @@ int world_move_bookmark(struct world *world, struct copier *copier);
 int world_step(struct world *world, struct process *process);
 
 // Runs SCHEDULES worlds with faults, each until its link has finished.
-void world_run_schedules(bool has_safe_points, bool waits_at_misfits);
+void world_run_schedules(bool has_long_produces, bool waits_at_misfits);

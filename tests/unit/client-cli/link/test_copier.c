@@ -162,12 +162,14 @@ START_TEST(a_run_of_misfits_is_skipped_without_sending_the_batch_again_for_each)
     struct copier *copier = &world.processes[0].copier;
     random_init(&world.random, 1);
     world_start(&world, &world.processes[0]);
+    copier->safety.dense_copies = 2 * (size_t)MISFITS; // as after the first refusal
     run_until_send(&world);
     store_transaction(&world);
     ck_assert_int_eq(world_move_bookmark(&world, copier), 0);
     for (uint64_t i = 1; i <= MISFITS; i++) {
         const struct weir_event event = {.id = {i, 1}, .name = weir_text("/a")};
         ck_assert_int_eq(copier_on_event(copier, &event, NULL, 0), 0);
+        copier_on_safe_point(copier);
     }
     ck_assert_int_eq(copier_on_collected(copier, "@500.1", false, world.now), 0);
     const struct weir_produced refusal = {
@@ -229,7 +231,7 @@ static void expect_stored(struct world *world, size_t copies, const char *cursor
 
 START_TEST(a_heartbeat_inside_a_produce_neither_passes_nor_drops_its_copies)
 {
-    struct world world = {.has_safe_points = true};
+    struct world world = {.has_long_produces = true};
     struct copier *copier = &world.processes[0].copier;
     random_init(&world.random, 1);
     world_start(&world, &world.processes[0]);
@@ -250,7 +252,7 @@ END_TEST
 
 START_TEST(a_produce_is_split_only_with_dense_safe_points_and_these_end_again)
 {
-    struct world world = {.has_safe_points = true};
+    struct world world = {.has_long_produces = true};
     struct process *process = &world.processes[0];
     struct copier *copier = &process->copier;
     random_init(&world.random, 1);
@@ -275,7 +277,7 @@ END_TEST
 
 START_TEST(a_line_that_keeps_failing_gets_dense_safe_points)
 {
-    struct world world = {.has_safe_points = true, .produced = {PRODUCE_EVENTS, 0}};
+    struct world world = {.has_long_produces = true, .produced = {PRODUCE_EVENTS, 0}};
     struct copier *copier = &world.processes[0].copier;
     random_init(&world.random, 1);
     world_start(&world, &world.processes[0]);
