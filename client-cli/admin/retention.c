@@ -124,10 +124,9 @@ static const struct option_row rows[] = {
     {"json", 0, NULL, NULL, NULL, .set = set_json},
     {"dry-run", 0, NULL, NULL, "Only count the events that would go now",
      AS_FLAG(struct options, action.is_dry_run), .actions = FOR(WEIR_RETENTION_SET),
-     .aliases = {"d"}, .is_usual = true},
-    {"yes", 'y', NULL, NULL, "Do not ask; needed without a terminal",
-     AS_FLAG(struct options, is_sure), .actions = FOR(WEIR_RETENTION_SET), .is_tolerated = true,
      .is_usual = true},
+    {"yes", 'y', NULL, NULL, "Do not ask; needed without a terminal",
+     AS_FLAG(struct options, is_sure), .actions = FOR(WEIR_RETENTION_SET), .is_usual = true},
     {"age", 0, "DURATION", &limits_group, "Keep events for this long, such as 12h or 7d",
      AS_DURATION(struct options, action.age_ms, 1, UINT64_MAX), .is_once = true, .is_usual = true},
     {"events", 0, "N", &limits_group,
@@ -147,8 +146,7 @@ static const struct option_row rows[] = {
      AS_DURATION(struct options, action.keep_after_done_ms, 1, UINT64_MAX), .is_once = true},
     {"keep", 0, "DURATION", &limits_group,
      "With --done-by: keep finished events until their timestamp is this old",
-     AS_DURATION(struct options, action.keep_ms, 1, UINT64_MAX), .is_once = true,
-     .aliases = {"k", "ke", "kee"}},
+     AS_DURATION(struct options, action.keep_ms, 1, UINT64_MAX), .is_once = true},
     {0},
 };
 

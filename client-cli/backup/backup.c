@@ -111,13 +111,13 @@ static const struct option_row rows[] = {
     {"renew", 0, "AGE", NULL,
      "Begin a new generation, without removed events, when the last one has this age; or now "
      "(default: 7d)",
-     .set = set_renew, .aliases = {"r", "re"}},
+     .set = set_renew},
     {"keep", 0, "AGE", NULL,
      "How long to keep an old generation. The time begins when the next one is complete. The "
      "location remembers it (default for a new one: 7d)",
      AS_DURATION(struct options, plan.keep.ms, 0, AGE_MS_MAX), .set = note_keep, .is_usual = true},
     {"output", 'o', "FORMAT", NULL, "human or json (default: human)",
-     AS_FORMAT(struct options, format, report_formats), .aliases = {"o"}, .is_usual = true},
+     AS_FORMAT(struct options, format, report_formats), .is_usual = true},
     {"list", 0, NULL, &checking_group,
      "Show the generations and their range of points; needs no node",
      AS_FLAG(struct options, lists), .is_usual = true},

@@ -120,8 +120,7 @@ static void check_action(const struct option_parser *parser, const struct syntax
     }
     for (size_t i = 0; i < parser->list.count; i++) {
         const struct option_entry *entry = &parser->list.entries[i];
-        if (parser->values[i] && !entry->row->is_tolerated &&
-            !option_entry_is_for(entry, parser->action)) {
+        if (parser->values[i] && !option_entry_is_for(entry, parser->action)) {
             option_refuse(parser, "%s cannot be used with %s, only with %s", parser->labels[i],
                           parser->action_name,
                           actions_join(syntax->actions, entry->actions, " or ").text);

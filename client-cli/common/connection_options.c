@@ -210,14 +210,14 @@ static const struct option_row rows[] = {
     {"socket", 0, "PATH", &connection_group,
      "Connect to this Unix socket instead (default: $WEIR_SOCKET)",
      AS_TEXT(struct connection_options, socket_path), .set = check_socket_path,
-     .complete = COMPLETE_FILE, .aliases = {"s"}},
+     .complete = COMPLETE_FILE},
     {"tls", 0, NULL, &connection_group,
      "Encrypt, and check the node's certificate (default: $WEIR_TLS)",
      AS_FLAG(struct connection_options, has_tls)},
     {"ca", 0, "FILE", &connection_group,
      "With TLS: trust these authorities (PEM) instead of the system's (default: $WEIR_CA, unless "
      "WEIR_TLS=0)",
-     AS_TEXT(struct connection_options, ca_file), .complete = COMPLETE_FILE, .aliases = {"c"}},
+     AS_TEXT(struct connection_options, ca_file), .complete = COMPLETE_FILE},
     {"token-file", 0, "FILE", &connection_group,
      "Identify with the token in this file, which is read again when a node refuses the token "
      "(default: with $WEIR_TOKEN)",

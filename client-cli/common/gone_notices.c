@@ -25,8 +25,7 @@ static const struct option_row rows[] = {
      "If events were removed or lost before they were read: continue (after a line on standard "
      "error) or fail (with exit status 12) (default: continue, but fail for a listing with consume "
      "--latest, and for consume --until-final)",
-     AS_CHOICE(struct connection_options, fails_on_gone, gone_choices), .set = note_on_gone,
-     .aliases = {"on-", "on"}},
+     AS_CHOICE(struct connection_options, fails_on_gone, gone_choices), .set = note_on_gone},
     {0},
 };
 

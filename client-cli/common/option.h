@@ -63,13 +63,11 @@ struct option_row {
     uint64_t min, max;
     const struct option_choice *choices; // for VALUE_CUSTOM, only offered by completion
     option_setter *set;                  // runs after the value is stored
-    const char *aliases[4];              // released abbreviations that have become ambiguous
     const char *label;                   // its name in errors, if that is not --NAME
     enum complete complete;
-    uint32_t actions;  // other actions do not show it, and refuse it
-    bool is_tolerated; // they do not refuse it, because a released version did not
-    bool is_usual;     // -h shows the first clause of its help
-    bool is_once;      // a repetition is refused
+    uint32_t actions; // other actions do not show it, and refuse it
+    bool is_usual;    // -h shows the first clause of its help
+    bool is_once;     // a repetition is refused
     bool has_optional_argument;
 };
 

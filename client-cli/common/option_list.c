@@ -15,8 +15,7 @@ static const struct option_group help_group = {"Help"};
 static const struct option_row help_rows[] = {
     [HELP_ROW_BRIEF] = {"", 'h', NULL, &help_group, "Show examples and the usual options"},
     [HELP_ROW_FULL] = {"help", '?', NULL, &help_group, "Show all options"},
-    [HELP_ROW_USAGE] = {"usage", 0, NULL, &help_group, "Show only the names of the options",
-                        .aliases = {"u"}},
+    [HELP_ROW_USAGE] = {"usage", 0, NULL, &help_group, "Show only the names of the options"},
     [HELP_ROW_VERSION] = {"version", 'V', NULL, &help_group, "Print the version of this program"},
     {0},
 };
@@ -77,20 +76,10 @@ struct argp_option option_entry_to_argp(const struct option_entry *entry)
 
 void option_list_to_argp(const struct option_list *list, struct argp_option out[ARGP_OPTIONS_MAX])
 {
-    size_t count = 0;
     for (size_t i = 0; i < list->count; i++) {
-        const struct option_row *row = list->entries[i].row;
-        size_t aliases_max = sizeof row->aliases / sizeof row->aliases[0];
-        assert(count + 1 + aliases_max < ARGP_OPTIONS_MAX);
-        struct argp_option option = option_entry_to_argp(&list->entries[i]);
-        out[count++] = option;
-        option.flags |= OPTION_HIDDEN;
-        for (size_t j = 0; j < aliases_max && row->aliases[j]; j++) {
-            option.name = row->aliases[j];
-            out[count++] = option;
-        }
+        out[i] = option_entry_to_argp(&list->entries[i]);
     }
-    out[count] = (struct argp_option){0};
+    out[list->count] = (struct argp_option){0};
 }
 
 bool option_entry_is_for(const struct option_entry *entry, int action)

@@ -27,7 +27,7 @@ extern const struct option_set help_option_set;
 // name, the first counts.
 void option_list_init(struct option_list *list, const struct syntax *syntax);
 
-// Writes the table with which argp parses: the rows of all actions, and their aliases.
+// Writes the table with which argp parses: the rows of all actions.
 void option_list_to_argp(const struct option_list *list, struct argp_option out[ARGP_OPTIONS_MAX]);
 
 struct argp_option option_entry_to_argp(const struct option_entry *entry);

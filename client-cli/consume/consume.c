@@ -436,9 +436,9 @@ static const struct option_row rows[] = {
     {"to", 0, "WHERE", NULL, NULL, .set = refuse_to},
     {"limit", 'l', "N", NULL, "Stop after N events",
      AS_NUMBER(struct options, consumer.subscribe.limit, 1, INT64_MAX), .label = "-l",
-     .aliases = {"li"}, .is_usual = true},
+     .is_usual = true},
     {"until", 0, "ID", NULL, "Stop after this event; the ID need not exist",
-     AS_TEXT(struct options, until_text), .aliases = {"un", "unt", "unti"}},
+     AS_TEXT(struct options, until_text)},
     {"until-final", 0, NULL, NULL,
      "Follow, and stop after the first event with the attribute final=true. Any other end is a "
      "failure, and --on-gone defaults to fail",
@@ -449,7 +449,7 @@ static const struct option_row rows[] = {
      .set = set_parent},
     {"last", 0, "N", &start_group, "Start with the last N matching events; at most 65536",
      AS_NUMBER(struct options, consumer.subscribe.start_last, 1, LAST_EVENTS_MAX),
-     .set = start_at_last, .aliases = {"la"}, .is_usual = true},
+     .set = start_at_last, .is_usual = true},
     {"since", 0, "TIME", &start_group,
      "Start at a time: 10m (ago), yesterday, 2026-11-21. Also 1h30m, '2026-11-21 10:00' (local "
      "time), '2026-11-21 10:00 +01:00' or 2026-11-21T10:00:00Z",
@@ -457,7 +457,7 @@ static const struct option_row rows[] = {
     {"from", 0, "WHERE", &start_group,
      "Start at: beginning, end, an event ID or a cursor. The cursor may be from HTTP (default: "
      "beginning)",
-     .set = set_from, .choices = start_choices, .aliases = {"f", "fr", "fro"}, .is_usual = true},
+     .set = set_from, .choices = start_choices, .is_usual = true},
     {"from-number", 0, "N", &start_group,
      "Print the numbered events of one namespace from number N on; with --tail, N need not exist "
      "yet. With --subscription: start it there",
@@ -470,7 +470,7 @@ static const struct option_row rows[] = {
     {"start-after", 's', "ID|CURSOR", &start_group,
      "Start after this event or cursor. To continue later use a cursor or --cursor-file: events "
      "that arrive late from another node can have lower IDs",
-     .set = set_start_after, .label = "-s", .aliases = {"sta", "st"}},
+     .set = set_start_after, .label = "-s"},
     {"cursor-file", 0, "FILE", &start_group,
      "Save the position, and continue there next time. After a crash the last 100 ms may be "
      "printed again",
@@ -496,7 +496,7 @@ static const struct option_row rows[] = {
      AS_FLAG(struct options, consumer.prints_all_marks)},
     {"batch", 'b', "N", &delivery_group,
      "Receive up to N KiB ahead of what is printed (default: 4096)", .set = set_batch,
-     .label = "-b", .aliases = {"b", "ba"}},
+     .label = "-b"},
     {"heartbeat", 0, "DURATION", &delivery_group,
      "Report on standard error, with the cursor, when nothing has arrived for this long (a bare "
      "number is milliseconds); also detects a dead node sooner",

@@ -85,7 +85,7 @@ static const struct option_row rows[] = {
     {"renumber", 0, NULL, NULL,
      "Give numbered events new numbers. They get the next numbers of their namespaces, in the same "
      "order. Use it for namespaces with gaps, and in every later import of them",
-     AS_FLAG(struct options, renumbers), .is_usual = true, .aliases = {"r", "re"}},
+     AS_FLAG(struct options, renumbers), .is_usual = true},
     {"replicas", 0, "N", NULL,
      "Wait until N nodes have stored each plain event (default: 1). With 2, the import goes no "
      "faster than the lines between the nodes. If fewer have it after 5s, the event is still "

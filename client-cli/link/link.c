@@ -109,8 +109,6 @@ static void check_together(void *input, struct option_parser *parser)
         option_refuse(parser, "--older is only for a reset without --from or --since");
     } else if (!options->name) {
         option_refuse(parser, "missing name of the link");
-    } else if (options->stale_ms > 0 || options->format != FORMAT_HUMAN) {
-        option_refuse(parser, "--stale and --output are only for list");
     } else if (options->remote.hosts_count == 0) {
         option_refuse(parser, "missing --remote");
     } else if (!sends && !receives) {
@@ -182,10 +180,10 @@ static const struct option_row rows[] = {
     {"stale", 0, "DURATION", NULL,
      "Fail if a position is older than this; also if a link is stuck, or if no link exists",
      AS_DURATION(struct options, stale_ms, 1, INT32_MAX), .actions = FOR(ACTION_LIST),
-     .is_tolerated = true, .is_usual = true},
+     .is_usual = true},
     {"output", 'o', "FORMAT", NULL, "human or json (one object per line) (default: human)",
      AS_FORMAT(struct options, format, report_formats), .actions = FOR(ACTION_LIST),
-     .is_tolerated = true, .is_usual = true},
+     .is_usual = true},
     {"send", 0, "PATTERN", &copy_group, "Copy these events to the remote cluster; repeatable",
      .set = add_send, .complete = COMPLETE_NAMESPACE, .is_usual = true},
     {"send-into", 0, "PREFIX", &copy_group, "Put this before the namespaces of sent events",

@@ -164,11 +164,6 @@ static void set_at(void *input, const char *text, struct option_parser *parser)
     uint64_t now_ms = moment_now_ms();
     uint64_t ms;
     uint64_t readings[2];
-    if (strchr(text, '=')) { // in released versions, --at abbreviates --attr
-        const struct option_row attr = {"attr", AS_ATTRIBUTES(struct options, attributes)};
-        option_store(&attr, input, text, parser);
-        return;
-    }
     if (options->produce.due_ms != 0) {
         option_refuse(parser, "--at is given twice");
     }
@@ -227,10 +222,9 @@ static const struct option_row rows[] = {
     {"data", 'd', "DATA", NULL,
      "The body of an event; repeatable: several are stored together or not at all (default: one "
      "event without a body)",
-     .set = add_data, .aliases = {"d"}, .is_usual = true},
+     .set = add_data, .is_usual = true},
     {"file", 0, "FILE|-", NULL, "Make one event of a whole file; - is standard input",
-     AS_TEXT(struct options, file), .aliases = {"f", "fi"}, .is_once = true,
-     .complete = COMPLETE_FILE, .is_usual = true},
+     AS_TEXT(struct options, file), .is_once = true, .complete = COMPLETE_FILE, .is_usual = true},
     {"lines", 0, "FILE|-", NULL, "Make an event of each line, as soon as it arrives",
      AS_TEXT(struct options, lines), .is_once = true, .complete = COMPLETE_FILE, .is_usual = true},
     {"json", 0, "FILE|-", NULL,
@@ -281,7 +275,7 @@ static const struct option_row rows[] = {
     {"encoding", 0, "NAME", &lines_group,
      "The encoding of the text, such as windows-1252 (see `iconv -l'); binary: change nothing, not "
      "even Windows line endings (default: UTF-8; UTF-16 is recognised)",
-     AS_ENCODING(struct options, encoding), .aliases = {"e"}},
+     AS_ENCODING(struct options, encoding)},
     {"copy", 0, NULL, &lines_group,
      "With --json: copy events from another cluster. They get new ids, also as parents of events "
      "copied in the same run. The attributes original-id, original-time and original-parent keep "
@@ -290,7 +284,7 @@ static const struct option_row rows[] = {
     {"in-flight", 0, "N", &lines_group,
      "Send at most N events ahead of their acknowledgement (default: 4096). With --replicas, slow "
      "lines between the nodes lower this",
-     AS_NUMBER(struct options, in_flight_max, 1, PRODUCER_EVENTS_MAX), .aliases = {"i", "in"}},
+     AS_NUMBER(struct options, in_flight_max, 1, PRODUCER_EVENTS_MAX)},
     {"connect-timeout", 0, "DURATION", &waiting_group,
      "Give up, with exit status 3, if no node can be reached for this long. 0s: do not reconnect "
      "(default: 0s; with several nodes 5s once one has answered; with --lines or --json 1m at the "
@@ -304,7 +298,7 @@ static const struct option_row rows[] = {
      "With --replicas: how long to wait (default: 5s). With --expect, --key, --producer or a "
      "timer: how "
      "long to try (default: 6s; with --lines or --json, see --connect-timeout)",
-     AS_DURATION(struct options, timeout_ms, 1, UINT32_MAX), .aliases = {"t"}},
+     AS_DURATION(struct options, timeout_ms, 1, UINT32_MAX)},
     {0},
 };
 

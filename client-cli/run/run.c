@@ -326,7 +326,7 @@ static void add_trust(void *input, const char *text, struct option_parser *parse
 static const struct option_row rows[] = {
     {"sign-key", 0, "FILE", NULL, "Sign with this Ed25519 private key (PEM)",
      AS_TEXT(struct run_options, key_path), .actions = FOR(ACTION_ADD) | FOR(ACTION_REMOVE),
-     .complete = COMPLETE_FILE, .aliases = {"si"}, .is_usual = true},
+     .complete = COMPLETE_FILE, .is_usual = true},
     {"on", 0, "PATTERN", &handler_group, "Run it with `weir exec' for the events that match",
      .set = set_on, .complete = COMPLETE_NAMESPACE, .is_usual = true},
     {"reply", 0, "NS", &handler_group,

@@ -91,13 +91,13 @@ static const struct option_row start_rows[] = {
     {"from", 0, "WHERE", &start_group,
      "Start at: beginning, end, an event ID or a cursor. The cursor may be from HTTP (default: "
      "beginning)",
-     .set = set_from, .choices = start_choices, .aliases = {"f", "fr", "fro"}, .is_usual = true},
+     .set = set_from, .choices = start_choices, .is_usual = true},
     {"from-number", 0, "N", &start_group,
      "Start at number N of the subscription's only namespace; at most its version + 1",
      AS_NUMBER(struct definition_options, definition.start_number, 1, INT64_MAX),
      .set = start_at_number},
     {"start-after", 's', "ID|CURSOR", &start_group, "Start after this event or cursor",
-     .set = set_start_after, .label = "-s", .aliases = {"sta", "st"}},
+     .set = set_start_after, .label = "-s"},
     {"since", 0, "TIME", &start_group,
      "Start at a time: 10m (ago), yesterday, 2026-11-21. Also '2026-11-21 10:00' (local time) or "
      "2026-11-21T10:00:00Z",
@@ -177,7 +177,7 @@ static const struct option_row selection_rows[] = {
      AS_MOMENT(struct definition_options, definition.time_min_ms)},
     {"order", 0, "ORDER", &selection_group,
      "arrival, or stable: the same sequence on every node (default: arrival)",
-     AS_CHOICE(struct definition_options, definition.order, order_choices), .aliases = {"o"}},
+     AS_CHOICE(struct definition_options, definition.order, order_choices)},
     {0},
 };
 
@@ -238,7 +238,7 @@ static const struct option_row sharing_rows[] = {
      "first N components of the namespace), attribute:NAME, or none (default: none)",
      .set = definition_options_set_key, .choices = group_key_choices},
     {"queue", 0, "N", &sharing_group, "Read at most N events ahead, over all keys (default: 1000)",
-     AS_NUMBER(struct definition_options, definition.queue, 1, UINT32_MAX), .aliases = {"q", "qu"}},
+     AS_NUMBER(struct definition_options, definition.queue, 1, UINT32_MAX)},
     {"checkpoint-every", 0, "N", &sharing_group,
      "Save the position after N acknowledgements (default: 1000)",
      AS_NUMBER(struct definition_options, definition.checkpoint_every, 1, UINT32_MAX)},
@@ -247,7 +247,7 @@ static const struct option_row sharing_rows[] = {
      AS_DURATION(struct definition_options, definition.checkpoint_after_ms, 1, UINT32_MAX)},
     {"transient", 0, NULL, &sharing_group,
      "Do not save the position: after 10 s without consumers start over",
-     AS_FLAG(struct definition_options, definition.is_transient), .aliases = {"t"}},
+     AS_FLAG(struct definition_options, definition.is_transient)},
     {0},
 };
 
@@ -262,8 +262,7 @@ static const struct option_row tuning_rows[] = {
      .set = set_attempts},
     {"ack-wait", 0, "DURATION", &tuning_group,
      "Deliver an event again if it is not acknowledged within this time (default: 30s)",
-     AS_DURATION(struct definition_options, definition.ack_wait_ms, 1, UINT32_MAX),
-     .aliases = {"ac"}},
+     AS_DURATION(struct definition_options, definition.ack_wait_ms, 1, UINT32_MAX)},
     {"concurrency", 0, "N", &tuning_group, "Allow at most N consumers at a time (default: 1024)",
      AS_NUMBER(struct definition_options, definition.concurrency, 1, CONCURRENCY_MAX)},
     {0},

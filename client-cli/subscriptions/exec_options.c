@@ -119,12 +119,12 @@ static const struct option_row rows[] = {
     {"retry-delay", 0, "DURATION", NULL,
      "Wait this long before trying a failed event again, twice as long each time, up to 5m "
      "(default: the subscription's retry delay if it has one, else 1s)",
-     AS_DURATION(struct exec_options, retry_delay_ms, 0, INT32_MAX), .aliases = {"r", "re"}},
+     AS_DURATION(struct exec_options, retry_delay_ms, 0, INT32_MAX)},
     {"park-status", 0, "N", NULL,
      "Park the event at once, without further attempts, if the command exits with N; repeatable",
      .set = add_park_status},
     {"in-flight", 0, "N", NULL, "Take up to N events, running or waiting here (default: as --jobs)",
-     AS_NUMBER(struct exec_options, in_flight, 1, IN_FLIGHT_MAX), .aliases = {"i", "in"}},
+     AS_NUMBER(struct exec_options, in_flight, 1, IN_FLIGHT_MAX)},
     {"reply", 0, "NS", &reply_group,
      "Store the output of a successful command as a reply. It is a child of the event, and is "
      "stored before the event is done (default: in the event's namespace followed by /reply)",

@@ -48,7 +48,7 @@ static const struct option_row rows[] = {
      AS_CHOICE(struct subscription_options, is_manual, ack_choices)},
     {"in-flight", 0, "N", &durable_group,
      "Take at most N events that are not acknowledged yet (default: 100)",
-     AS_NUMBER(struct subscription_options, in_flight, 1, IN_FLIGHT_MAX), .aliases = {"i", "in"}},
+     AS_NUMBER(struct subscription_options, in_flight, 1, IN_FLIGHT_MAX)},
     {0},
 };
 

@@ -69,14 +69,6 @@ static const struct argp_option OPTIONS[] = {
      "one)",
      3},
     {"cluster-name", FLAG_CLUSTER_NAME, "NAME", 0, "Name for a new cluster (weir)", 3},
-    // Its abbreviations up to 1.0.0.
-    {"cl", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
-    {"clu", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
-    {"clus", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
-    {"clust", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
-    {"cluste", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
-    {"cluster", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
-    {"cluster-", FLAG_CLUSTER_NAME, "NAME", OPTION_HIDDEN, NULL, 3},
     {"follower-timeout", FLAG_FOLLOWER_TIMEOUT, "TIME", 0,
      "How long a worker, link, archive, backup or processor may be silent (60s)", 3},
     {"cluster-timeout", FLAG_CLUSTER_TIMEOUT, "TIME", 0,
@@ -86,7 +78,6 @@ static const struct argp_option OPTIONS[] = {
      3},
     {"start-wait", FLAG_START_WAIT, "TIME", 0,
      "How long to wait at startup for members that do not answer: 500ms, 5s, 2m (5s)", 3},
-    {"st", FLAG_START_WAIT, "TIME", OPTION_HIDDEN, NULL, 3}, // short for it in 0.2.0
     {"stop-delay", FLAG_STOP_DELAY, "TIME", 0,
      "How long to go on serving after SIGTERM while /readyz fails (0s)", 3},
     {"log", 'L', "[PART=]LEVEL", 0,

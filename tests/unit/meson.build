@@ -609,7 +609,7 @@ unit_tests += {
         compile_args: '-DCONFIG_EXAMPLE="' + meson.project_source_root() / 'deploy/weir.yaml"',
       ),
     ],
-    'names': ['abbreviations', 'cgroup', 'config', 'config_cluster', 'config_errors', 'config_example', 'disk_budget', 'memory_budget'],
+    'names': ['cgroup', 'config', 'config_cluster', 'config_errors', 'config_example', 'disk_budget', 'memory_budget'],
     'sources': files('server/config/config_fixture.c'),
   },
   'server/log': {
@@ -687,7 +687,6 @@ unit_tests += {
   'client-cli': {
     'dependencies': [cli, model],
     'names': [
-      'abbreviations',
       'admin/cluster_print',
       'backup/backup',
       'backup/backup_chain',

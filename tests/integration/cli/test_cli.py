@@ -406,11 +406,15 @@ def completions_name_the_subcommands(_):
 @test
 def bench_prints_one_json_object(folder):
     server = Server(folder)
-    for kind in ("produce", "replay", "latency", "fanout"):
+    paced = ("--consumers", "2", "--rate", "100")
+    for kind, *load in (
+        ("produce", "--connections", "2", "--in-flight", "100", "--batch", "10"),
+        ("replay", "--connections", "2"),
+        ("latency", *paced),
+        ("fanout", *paced),
+    ):
         result = server.weir(
-            *("bench", kind, "--payload", "100", "--connections", "2", "--in-flight", "100"),
-            *("--batch", "10", "--namespaces", "10", "--consumers", "2", "--rate", "100"),
-            *("--duration", "1"),
+            *("bench", kind, "--payload", "100", "--namespaces", "10", "--duration", "1", *load),
             seconds=60,
         )
         found = json.loads(result.stdout)

@@ -212,6 +212,20 @@ def a_cursor_file_that_holds_none_is_named(folder):
 
 
 @test
+def an_ambiguous_prefix_names_its_candidates(_):
+    for candidate in ("'--start-after'", "'--standby'"):
+        refused(("consume", "--st", "1-1"), candidate)
+    refused(("produce", "-n", "/a", "-d", "x", "--at", "a=1"), "is not a time")
+
+
+@test
+def an_action_refuses_the_options_of_other_actions(_):
+    refused(("bench", "produce", "--rate", "5"), "--rate cannot be used with produce")
+    refused(("link", "run", "a", "--stale", "1m"), "only with list")
+    refused(("retention", "delete", "/a", "--yes"), "only with set")
+
+
+@test
 def right_values_get_as_far_as_connecting(_):
     for arguments in (
         ("consume", "--since", "1h30m", "-n", "/a/**", "-n", "/b", "-l", "5", "-t"),
@@ -219,17 +233,7 @@ def right_values_get_as_far_as_connecting(_):
         ("consume", "--from", "@2.2,1.1", "-b", "100", "--heartbeat", "1000"),
         ("consume", "--heartbeat", "10s"),
         ("consume", "-s", "1-1", "--output", "raw", "--no-reconnect"),
-        ("consume", "--st", "1-1"),  # short forms of 0.1.0
-        ("consume", "--subscription", "a", "--q", "5"),
-        ("exec", "--subscription", "a", "--st", "1-1", "--qu", "5", "--", "true"),
-        ("exec", "--subscription", "a", "--in", "5", "true"),
-        ("consume", "--subscription", "a", "--i", "5"),
-        ("produce", "-n", "/a", "--in", "5", "-d", "x"),
-        ("bench", "produce", "--i", "5"),
-        ("produce", "-n", "/a", "--s", "/no/socket"),
-        ("produce", "-n", "/a", "--replicas", "2", "--t", "1m"),
-        ("subscriptions", "create", "a", "--t"),
-        ("bench", "replicate", "--t", "[::1]:3001"),
+        ("consume", "--subs", "a", "--in-f", "5"),  # unique prefixes
         ("consume", "--last", "5"),
         ("last", "-n", "/a/*", "3"),
         ("get", "0000000000000000000100001"),

@@ -41,7 +41,7 @@ def begin_reads(server):
 def produce_marks_only_the_last_event(folder):
     server = Server(folder)
     server.weir(*WRITE, "-d", "a", "-d", "b", "--attr", "k=v")
-    server.weir(*WRITE, "--fi", "-", stdin="c")
+    server.weir(*WRITE, "--file", "-", stdin="c")
     server.weir(*WRITE, "--lines", "-", stdin="d\ne\n")
     server.weir(*WRITE, "--json", "-", stdin="")
     expect_equal(pieces(server), ["a", "b!", "c!", "d", "e", "!", "!"])
@@ -241,7 +241,7 @@ def other_ends_are_refused(folder):
         connection.sendall(f"GET {TARGET}&raw HTTP/1.0\r\nHost: localhost\r\n\r\n".encode())
         answer = connection.makefile("rb").read()
     expect(b"use HTTP/1.1" in answer, "wrong answer to HTTP/1.0", answer)
-    expect_equal(len(server.events("--unt", event)), 1)
+    expect_equal(len(server.events("--until", event)), 1)
 
 
 if __name__ == "__main__":

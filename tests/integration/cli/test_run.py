@@ -272,7 +272,7 @@ def fallback_unrunnable_keeps_a_version_that_rejects_its_first_event(folder: str
     stop(serve)
     expect("needs --on" in site.add("job", "", *options[-2:], status=2).stderr, "no reason")
     site.add("plain", "", "--on", "/in", "--fallback", "failure")
-    expect("fallback" not in str(site.versions("plain")), "version 1.1.0 would refuse the default")
+    expect("fallback" not in str(site.versions("plain")), "the default is written")
 
 
 @test
@@ -729,7 +729,7 @@ def wrong_options_are_usage_errors(folder):
         ((*add, "--input", "/a", "--group-key", "user"), "attribute:NAME"),
         ((*add, "--input", "/a", "--group-key", "namespace"), "--group-key needs --on"),
         ((*add, "--on", "/a", "--since", "2200-01-01T00:00:00Z"), "in the future"),
-        (("add", "job", "--si", "key"), "missing FILE"),
+        (("add", "job", "--sign-key", "key"), "missing FILE"),
     ):
         result = run_weir("--socket", os.path.join(folder, "none"), "run", *arguments, status=2)
         expect(text in result.stderr, f"'{text}' is missing", result)
