@@ -162,23 +162,11 @@ void fitness_step(struct replica *replica)
     }
 }
 
-// Version 0.3.0, the last without PEER_READS_ACCOUNTED, is also the last that ignores fitness.
-static bool is_heeded_by_all(const struct replica *replica)
-{
-    for (uint32_t i = 0; i < replica->links_count; i++) {
-        const struct link *link = &replica->links[i];
-        if (link_speaks_for(link, link->actor) && !(link->abilities & PEER_READS_ACCOUNTED)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 enum fitness replica_fitness(const struct replica *replica, uint64_t link)
 {
     const struct link *other = link != 0 ? link_find(replica, link) : NULL;
     uint32_t flags = other ? other->note_flags : replica->fitness.note_flags;
-    if (!(flags & (NOTE_BEHIND | NOTE_CANNOT_STORE)) || !is_heeded_by_all(replica)) {
+    if (!(flags & (NOTE_BEHIND | NOTE_CANNOT_STORE))) {
         return FITNESS_GOOD;
     }
     return flags & NOTE_CANNOT_STORE ? FITNESS_CANNOT_STORE : FITNESS_BEHIND;

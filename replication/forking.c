@@ -99,35 +99,14 @@ bool forking_fits_end(const struct note_entry *end, uint64_t counter, const stru
 
 // One side has this counter inside an empty range that begins at `first`, so the strands cannot be
 // compared there. The step goes on before the range.
-//
-// A member of 0.3.0 does not say where the range begins. Then the search goes on above the counter,
-// and if no common chunk is found there, a second pass looks below it.
 static void pass_swept(struct fork_search *search, uint64_t counter, uint64_t first)
 {
     assert(first <= counter);
     if (first > search->low + 1) {
         search->probe = first - 1;
-    } else if (first != 0) {
-        search->low = search->middle;
-    } else if (search->is_second_pass) {
-        search->high = counter;
     } else {
-        search->swept = counter;
         search->low = search->middle;
     }
-}
-
-static void begin_second_pass(const struct replica *replica, struct fork_search *search)
-{
-    uint64_t common = strand_limit(replica, search->actor, LIMIT_FORKED);
-    if (search->low + 1 < search->high || search->is_second_pass || search->swept <= common) {
-        return;
-    }
-    search->is_second_pass = true;
-    search->low = common;
-    search->high = search->swept;
-    search->probe = 0;
-    search->steps = 0;
 }
 
 static void found_common(struct replica *replica, struct fork_search *search)
@@ -158,7 +137,6 @@ static void replace_retired_peer(struct replica *replica, struct fork_search *se
     struct event_id alone = replica->forking.unconfirmed.above;
     if (alone.actor == actor && alone.counter < search->high) {
         search->high = alone.counter + 1;
-        search->swept = search->swept < search->high ? search->swept : search->high;
     }
 }
 
@@ -203,7 +181,6 @@ static void search_on(struct replica *replica, struct fork_search *search)
     if (!link || link->is_ended) {
         return; // somebody else shows the other branch, or the same one comes back
     }
-    begin_second_pass(replica, search);
     if (search->low + 1 >= search->high || search->steps >= SEARCH_STEPS_MAX) {
         found_common(replica, search);
         return;
@@ -246,12 +223,6 @@ void forking_ask(struct replica *replica, struct link *link, const struct peer_a
     answer_text(replica, link, question->token, ANSWER_LATER, "");
 }
 
-bool forking_may_be_lost(const struct link *link, const struct peer_answer *answer)
-{
-    return !(link->abilities & PEER_READS_ACCOUNTED) && answer->result == ANSWER_OK &&
-           answer->counter == 0;
-}
-
 // Compares the end of one side's strand with the chunk that the other side has there.
 static enum likeness likeness_of(const struct note_entry *end, uint64_t counter,
                                  const struct hash128 *hash)
@@ -268,14 +239,12 @@ static void own_answered(struct replica *replica, struct link *link,
                          const struct peer_answer *answer)
 {
     const struct note_entry *noted = &link->own_noted;
-    bool may_be_lost = forking_may_be_lost(link, answer);
-    bool lacks_hash = may_be_lost || is_swept(answer->counter, &answer->hash);
-    bool is_same = (may_be_lost || forking_fits_end(noted, answer->counter, &answer->hash)) &&
+    bool lacks_hash = is_swept(answer->counter, &answer->hash);
+    bool is_same = forking_fits_end(noted, answer->counter, &answer->hash) &&
                    !(lacks_hash && unconfirmed_includes(replica, noted->counter));
     link->own_asked = 0;
     if (answer->result == ANSWER_OK && forking_gave_up(replica, noted->actor)) {
-        enum likeness likeness =
-            may_be_lost ? LIKENESS_UNKNOWN : likeness_of(noted, answer->counter, &answer->hash);
+        enum likeness likeness = likeness_of(noted, answer->counter, &answer->hash);
         rescuing_compared(replica, link, likeness, answer->swept_first);
     } else if (forking_gave_up(replica, noted->actor) && noted->counter < link->given_up_end) {
         link->given_up = LIKENESS_UNKNOWN; // the rescue does not depend on that earlier chunk

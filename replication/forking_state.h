@@ -28,8 +28,6 @@ struct fork_search {
     uint64_t look_up;    // token of the look-up here; 0: none
     uint64_t theirs;     // what the question brought: where their chunk ends
     struct hash128 hash; //
-    uint64_t swept;      // the highest counter that was passed in a range of unknown start
-    bool is_second_pass; // below that counter
     bool has_round;      // the round of forking_state was opened for this search
     uint32_t steps;
     struct instant asked;

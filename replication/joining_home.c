@@ -38,18 +38,9 @@ static void compare_head(struct replica *replica, uint64_t counter, const struct
                 (unsigned)end->actor);
 }
 
-void home_answer(struct replica *replica, const struct link *link, const struct ask *ask,
-                 const struct peer_answer *answer)
+void home_answer(struct replica *replica, const struct ask *ask, const struct peer_answer *answer)
 {
-    if (ask->token != replica->joining.home.token) {
-        return;
-    }
-    // Version 0.1.0 refuses the question.
-    if (answer->result == ANSWER_REFUSED || forking_may_be_lost(link, answer)) {
-        (void)snprintf(replica->joining.told, sizeof replica->joining.told,
-                       "upgrade the members of the cluster first, so that they can compare the "
-                       "backup with their events");
-    } else if (answer->result == ANSWER_OK) {
+    if (ask->token == replica->joining.home.token && answer->result == ANSWER_OK) {
         compare_head(replica, answer->counter, &answer->hash);
     }
 }
@@ -61,8 +52,7 @@ void home_found(struct replica *replica, const struct replica_found *found)
     }
 }
 
-// The member that has most of the strand, if possible one that is newer than 0.3.0; NULL: nobody
-// has any of it.
+// The member that has most of the strand; NULL: nobody has any of it.
 static struct link *link_with_most(struct replica *replica, uint16_t actor)
 {
     struct link *best = NULL;
@@ -70,8 +60,7 @@ static struct link *link_with_most(struct replica *replica, uint16_t actor)
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
         uint64_t theirs = version_vector_get(&link->held, actor);
-        bool wins_tie = best && theirs == most && (link->abilities & PEER_READS_ACCOUNTED);
-        if (!link->is_ended && link->actor != 0 && (theirs > most || wins_tie)) {
+        if (!link->is_ended && link->actor != 0 && theirs > most) {
             best = link;
             most = theirs;
         }

@@ -134,8 +134,7 @@ void catch_up_tick(struct replica *replica);
 // Whether the strands that this node has are those of the cluster that it may join, as far as the
 // linked members can tell. If not, that is not known yet, or there is an alarm.
 bool home_fits(struct replica *replica, const struct link *link); // to the member to be asked
-void home_answer(struct replica *replica, const struct link *link, const struct ask *ask,
-                 const struct peer_answer *answer);
+void home_answer(struct replica *replica, const struct ask *ask, const struct peer_answer *answer);
 void home_found(struct replica *replica, const struct replica_found *found);
 
 // --- admitting.c -------------------------------------------------------------------------------

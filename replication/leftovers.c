@@ -61,21 +61,11 @@ void leftovers_ask(struct replica *replica, struct link *link, const struct peer
     answer_send(replica, link, &answer);
 }
 
-// A member of 0.3.0 always consents, and names no actor. It waits only for lower actors.
-static bool is_turn_of_old_member(const struct replica *replica, const struct link *link,
-                                  const struct peer_answer *answer)
-{
-    const struct leftovers_state *state = &replica->leftovers;
-    return answer->actor == 0 && link->actor < replica->actor &&
-           version_vector_get(&link->held, state->round.actor) > state->seal;
-}
-
 void leftovers_answer(struct replica *replica, const struct link *link, const struct ask *ask,
                       const struct peer_answer *answer)
 {
     struct leftovers_state *state = &replica->leftovers;
-    bool consents = answer->result == ANSWER_OK && !is_turn_of_old_member(replica, link, answer);
-    if (state->actor != 0 || !round_answered(&state->round, ask, consents)) {
+    if (state->actor != 0 || !round_answered(&state->round, ask, answer->result == ANSWER_OK)) {
         return;
     }
     for (uint32_t i = 0; i < state->round.count; i++) {

@@ -381,28 +381,6 @@ void links_membership_changed(struct replica *replica)
     }
 }
 
-// Asked in every turn, and a look at every member: worked out again when something has changed. A
-// link that comes up raises the version of the links.
-uint32_t replica_abilities(struct replica *replica)
-{
-    struct links_state *state = &replica->links_state;
-    if (state->abilities_members == replica->members.version &&
-        state->abilities_version == state->version) {
-        return state->abilities;
-    }
-    state->abilities_members = replica->members.version;
-    state->abilities_version = state->version;
-    state->abilities = replica->config.abilities;
-    for (uint32_t i = 0; i < state->members_count; i++) {
-        const struct target *target = &state->members[i];
-        const struct member *member = membership_of_node(&replica->members, &target->node);
-        if (member && !member->is_retired && target->abilities != 0) {
-            state->abilities &= target->abilities;
-        }
-    }
-    return state->abilities;
-}
-
 void links_judged(struct replica *replica, const struct uuid *node,
                   const struct replica_member *verdict)
 {

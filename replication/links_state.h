@@ -51,9 +51,6 @@ struct links_state {
     struct instant watch_next;  // links_watch does nothing before
     bool has_missing;           // links_watch found a member without a link
     bool must_sync;             // the table of members has changed
-    uint32_t abilities;         // what every member reads, as worked out at these versions
-    uint64_t abilities_members; // of the table of members
-    uint64_t abilities_version; // of the links
 };
 
 // --- links_dial.c --------------------------------------------------------------------------------

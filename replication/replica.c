@@ -233,7 +233,7 @@ static void on_answer(struct replica *replica, struct link *link, const struct p
     case ASK_HEAD: // with a counter: of a fork
         starting_answer(replica, link, &ask, answer);
         forking_answer(replica, link, &ask, answer);
-        home_answer(replica, link, &ask, answer);
+        home_answer(replica, &ask, answer);
         series_comparing_answer(replica, link, &ask, answer);
         break;
     case ASK_FENCE:

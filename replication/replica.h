@@ -65,7 +65,6 @@ struct replica_config {
     const struct replica_address *peers;
     uint32_t peers_count;
     uint32_t peer_names; // bit i: peers[i] is a host name, whose addresses REPLICA_RESOLVED brings
-    uint32_t abilities;
 
     // What the log holds.
     const struct strand_head *heads;
@@ -443,9 +442,6 @@ uint16_t replica_frontier_waits_for(const struct replica *replica);
 // itself included.
 void replica_held_by(const struct replica *replica, uint64_t held_out[REPLICAS_MAX]);
 
-// What every member reads: bodies and formats outside of it are not written.
-uint32_t replica_abilities(struct replica *replica);
-
 enum member_state {
     MEMBER_ACTIVE,
     MEMBER_JOINING,  // consents are asked, not yet an event
@@ -504,7 +500,6 @@ struct replica_link {
     bool is_extra;                     // on trial in a large cluster, and likely to end soon
     bool lags;                         // it says that it is slow to take new events, or takes none
     bool sends_late;                   // it says that its new events wait behind a backlog
-    uint32_t abilities;                // enum peer_ability
     const struct version_vector *held; // what its notes say it holds, valid until the next step;
                                        // NULL: it has not said yet
 };

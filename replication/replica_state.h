@@ -547,8 +547,6 @@ void forking_found(struct replica *replica, const struct replica_found *found);
 // Whether the result of a look-up, here or at a peer, fits the end of a strand. Inside an empty
 // range there is no hash, so any end fits.
 bool forking_fits_end(const struct note_entry *end, uint64_t counter, const struct hash128 *hash);
-// Whether the answer may come from inside a lost range, where version 0.3.0 answers with counter 0.
-bool forking_may_be_lost(const struct link *link, const struct peer_answer *answer);
 void forking_member_event(struct replica *replica, const struct member_event *event);
 void forking_became(struct replica *replica);
 void forking_reissued(struct replica *replica);

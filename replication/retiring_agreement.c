@@ -7,8 +7,7 @@
 // lower one agrees, and discards the answers that it has collected. So at least one member stays.
 // Nobody objects to the retirement of a node to which it has no link.
 //
-// The question is HOLDS with a node and the counter 0. Older versions answer it with "yes", which
-// shows that they can be reached.
+// The question is HOLDS with a node and the counter 0.
 
 #include <assert.h>
 
@@ -188,7 +187,7 @@ static bool can_complete_leave(const struct replica *replica, struct reason *why
     for (uint32_t i = 0; i < round->count; i++) {
         const struct round_member *member = &round->members[i];
         const struct link *link = link_of_node(replica, &member->node);
-        if (retiring_is_fenced(replica, member->actor)) { // older versions do not object to this
+        if (retiring_is_fenced(replica, member->actor)) {
             (void)reason_set(why_not, 0, "actor %u is being retired: finish that first",
                              (unsigned)member->actor);
             return false;

@@ -23,19 +23,10 @@ static void conclude(struct replica *replica, struct link *link, bool is_same)
     }
 }
 
-// Version 0.3.0, the last without PEER_READS_ACCOUNTED, does not find a counter inside a lost
-// range. It answers with a lower counter, mostly 0, just as it does for another history.
-static bool may_hide_lost_range(const struct link *link, const struct peer_answer *answer)
-{
-    return !(link->abilities & PEER_READS_ACCOUNTED) &&
-           answer->counter < link->comparison.lower.counter;
-}
-
 void series_comparing_answer(struct replica *replica, struct link *link, const struct ask *ask,
                              const struct peer_answer *answer)
 {
-    if (link->comparison.asked == ask->token && answer->result == ANSWER_OK &&
-        !may_hide_lost_range(link, answer)) {
+    if (link->comparison.asked == ask->token && answer->result == ANSWER_OK) {
         conclude(replica, link,
                  forking_fits_end(&link->comparison.lower, answer->counter, &answer->hash));
     }

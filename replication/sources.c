@@ -428,17 +428,6 @@ void sources_link_down(struct replica *replica, link_id link)
     }
 }
 
-// A member of an earlier version leaves out what is lost without a word.
-static void note_gap(struct replica *replica, struct source *source, link_id id)
-{
-    struct link *link = link_find(replica, id);
-    uint64_t held = version_vector_get(&replica->held, source->actor);
-    if (link && !(link->abilities & PEER_TELLS_LOST) &&
-        version_vector_set(&link->lost, source->actor, held + 1) == 0) {
-        source_avoid(replica, source, id);
-    }
-}
-
 void sources_applied(struct replica *replica, const struct replica_applied *applied)
 {
     struct source *source = source_find(&replica->sources, applied->actor);
@@ -456,7 +445,6 @@ void sources_applied(struct replica *replica, const struct replica_applied *appl
         return;
     case APPLIED_GAP:
         if (is_source) { // pulled again from where we are
-            note_gap(replica, source, applied->link);
             source_unpull(replica, source);
             source->retry_at = instant_add(source->asked, duration_ms(GAP_MS));
             set_behind(replica, source, true); // until it has been thought about

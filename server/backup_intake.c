@@ -6,11 +6,6 @@
 
 #include "proto/base/list.h"
 #include "proto/model/chunk.h"
-#include "proto/model/numbered.h"
-#include "proto/model/removal.h"
-#include "proto/model/series_event.h"
-#include "proto/model/subscription_event.h"
-#include "proto/model/trimmed.h"
 #include "storage/store.h"
 
 #define BATCH_BYTES (1 * MIB) // about, unless one produce is larger
@@ -38,7 +33,7 @@ static struct backup_batch *batch_new(enum append_kind kind, uint16_t actor)
 {
     struct backup_batch *batch = calloc(1, sizeof *batch);
     if (batch) {
-        batch->append = (struct append){.kind = kind, .actor = actor, .is_half = true};
+        batch->append = (struct append){.kind = kind, .actor = actor};
     }
     return batch;
 }
@@ -147,71 +142,6 @@ int backup_intake_read_list(struct backup_intake *intake, struct reason *reason)
     return err;
 }
 
-static bool has_stored_gaps(const struct event *event)
-{
-    struct removal removal;
-    if (!bytes_equal(event->name, bytes_of_text(REMOVALS_NAMESPACE)) ||
-        removal_decode(event->data, &removal) != 0) {
-        return false;
-    }
-    bool has_gaps =
-        trimmed_is_stored_gap(removal.trimmed) || trimmed_has_stored_gaps(removal.trimmed);
-    removal_deinit(&removal);
-    return has_gaps;
-}
-
-static bool needs_queues(const struct event *event)
-{
-    struct subscription_event change;
-    if (!namespace_is_subscription(event->name) ||
-        subscription_event_decode(event->data, &change) != 0) {
-        return false;
-    }
-    bool has_any_of = false;
-    for (uint32_t i = 0; i < change.definition.attributes_count; i++) {
-        has_any_of |= change.definition.attributes[i].is_any;
-    }
-    return has_any_of || tuning_has_more(&change.tuning);
-}
-
-static uint32_t format_proved_by(const struct chunk_header *header, const struct event *event)
-{
-    if (namespace_is_timer(event->name) || namespace_is_calendar(event->name) ||
-        needs_queues(event)) {
-        return FORMAT_TIMERS;
-    }
-    if (header->actor < SERIES_ACTOR_MIN) {
-        return FORMAT_FIRST;
-    }
-    if (has_stored_gaps(event)) {
-        return FORMAT_COMPACT;
-    }
-    return bytes_equal(event->name, bytes_of_text(TERMS_NAMESPACE)) ? FORMAT_NUMBERED
-                                                                    : FORMAT_FIRST;
-}
-
-// An older `weir backup` writes its own highest format for every newer cluster.
-static int notice_format(struct backup_intake *intake, const struct chunk_header *header,
-                         struct bytes chunk, struct reason *reason)
-{
-    uint32_t *format = &intake->list.format;
-    if (!(header->flags & CHUNK_HAS_SYSTEM) || *format >= FORMAT_NEWEST) {
-        return 0;
-    }
-    struct bytes events;
-    int err = chunk_body(header, chunk, &intake->scratch, &events);
-    if (err) {
-        return reason_set(reason, err, "a chunk of the backup cannot be read: %s", err_text(err));
-    }
-    while (events.length > 0) {
-        struct event event;
-        event_next_trusted(&events, &event);
-        uint32_t proved = format_proved_by(header, &event);
-        *format = proved > *format ? proved : *format;
-    }
-    return 0;
-}
-
 // Appends the chunk that begins with this header to the batch that is being filled.
 static int read_chunk(struct backup_intake *intake, const struct chunk_header *header,
                       struct bytes encoded_header, struct reason *reason)
@@ -239,13 +169,8 @@ static int read_chunk(struct backup_intake *intake, const struct chunk_header *h
     batch->append.events += chunk_events(header);
     batch->is_complete = header->open == 0;
     batch->last = intake->ends[header->actor] = chunk_last(header);
-    struct bytes whole = bytes_of(chunk, length);
-    int err = chunk_validate_ttl(whole, EVENT_DATA_BYTES_CEILING, &intake->scratch,
-                                 &batch->append.has_ttl, reason);
-    if (batch->append.has_ttl && intake->list.format < FORMAT_NUMBERED) {
-        intake->list.format = FORMAT_NUMBERED; // an imported export has no other sign of it
-    }
-    return err ? err : notice_format(intake, header, whole, reason);
+    return chunk_validate_ttl(bytes_of(chunk, length), EVENT_DATA_BYTES_CEILING, &intake->scratch,
+                              &batch->append.has_ttl, reason);
 }
 
 // Returns the length of the next header, as far as it is there; 0 at the end.

@@ -130,6 +130,17 @@ static void say_identity(const struct identity *identity, struct logger *logger)
     }
 }
 
+// identity_write has stored the raised format. The other members follow when they meet this node.
+static void note_raised_format(struct identity *identity, struct logger *logger)
+{
+    if (identity->actor != 0 && identity->format < identity_format(identity)) {
+        logger_write(logger, LOG_INFO, "server", "raised the cluster's format from %u to %u",
+                     identity->format != 0 ? identity->format : FORMAT_FIRST,
+                     identity_format(identity));
+    }
+    identity->format = identity_format(identity);
+}
+
 // A package starts a node before anybody could configure it. With peers, that node would not wait
 // for them as a new one does, and machines that are made from one image would share its uuid.
 static int replace_unused(struct node_storage *storage, const struct config *config,
@@ -190,6 +201,7 @@ static int open_identity(struct node_storage *storage, const struct config *conf
     }
     if (err == 0) {
         say_identity(identity, logger);
+        note_raised_format(identity, logger);
     }
     return err;
 }

@@ -19,9 +19,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
-// The format of this file. Format 1 has no line of runs. Format 3 adds the format of the cluster,
-// and is written only when that is above FORMAT_FIRST: versions 0.1.0 and 0.2.0 then refuse the
-// file.
+// The format of this file. Format 1 has no line of runs. Format 3 adds the format of the cluster.
 enum { IDENTITY_FORMAT = 3, FILE_BYTES_MAX = 1024 };
 
 #define RESTORING "a backup is being restored\n"
@@ -644,17 +642,12 @@ int identity_write(struct data_dir *dir, const struct identity *identity, struct
     char text[FILE_BYTES_MAX];
     char runs[RUNS_BYTES_MAX];
     format_runs(identity, runs);
-    char last_line[32] = "";
-    int file_format = 2;
-    if (identity_format(identity) > FORMAT_FIRST) {
-        snprintf(last_line, sizeof last_line, "cluster-format: %" PRIu32 "\n", identity->format);
-        file_format = IDENTITY_FORMAT;
-    }
-    int length = snprintf(text, sizeof text,
-                          "format: %d\ncluster-name: %s\ncluster: %s\nnode: %s\nactor: %u\n"
-                          "run: %" PRIu64 "\nruns: %s\n%s",
-                          file_format, identity->cluster_name, cluster, node,
-                          (unsigned)identity->actor, identity->run, runs, last_line);
+    int length =
+        snprintf(text, sizeof text,
+                 "format: %d\ncluster-name: %s\ncluster: %s\nnode: %s\nactor: %u\n"
+                 "run: %" PRIu64 "\nruns: %s\ncluster-format: %" PRIu32 "\n",
+                 IDENTITY_FORMAT, identity->cluster_name, cluster, node, (unsigned)identity->actor,
+                 identity->run, runs, identity_format(identity));
     assert(length > 0 && (size_t)length < sizeof text);
     int error = write_file(dir, "identity.new", text, (size_t)length);
     if (error == 0 &&

@@ -21,12 +21,13 @@ struct identity {
     uint64_t run;                              // raised and synced at each start
     uint64_t run_randoms[RUNS_REMEMBERED_MAX]; // of this run, of the one before, ...
     uint32_t run_randoms_count;
-    uint32_t format; // of the cluster (format.h); 0 means FORMAT_FIRST
+    uint32_t format; // of the cluster (format.h), as stored; 0: the file names none
 };
 
+// The format with which the node runs, and which identity_write stores.
 static inline uint32_t identity_format(const struct identity *identity)
 {
-    return identity->format > FORMAT_FIRST ? identity->format : FORMAT_FIRST;
+    return identity->format > FORMAT_RELEASED ? identity->format : FORMAT_RELEASED;
 }
 
 struct data_dir; // an open, locked data directory

@@ -201,11 +201,6 @@ uint64_t store_clock(const struct store *store)
     return atomic_load(&store->clock);
 }
 
-void store_allow_compression(struct store *store, bool is_allowed)
-{
-    atomic_store(&store->may_not_compress, !is_allowed);
-}
-
 struct block *store_recent(struct store_port *port, uint64_t ordinal)
 {
     return ordinal > port->ordinal ? NULL : recent_find(&port->store->recent, ordinal);

@@ -187,9 +187,8 @@ struct append_run {
 
 enum append_kind {
     APPEND_PRODUCE, // events of this node, ids are assigned in the commit; atomic
-    APPEND_CHUNKS,  // whole chunks of one other actor, validated, ending complete (open 0) unless
-                    // `is_half`
-    APPEND_SYSTEM,  // as APPEND_PRODUCE; chunks of their own, with CHUNK_HAS_SYSTEM
+    APPEND_CHUNKS, // whole chunks of one other actor, validated; the last produce may lack its rest
+    APPEND_SYSTEM, // as APPEND_PRODUCE; chunks of their own, with CHUNK_HAS_SYSTEM
     APPEND_RECORDS, // `records`: kept beside the log, synced (store_records)
     APPEND_PROMISE, // -> `first`: never again will a counter up to it be issued; `head`: where the
                     // strand up to it ends. Below the lease on the disk, after all before it.
@@ -227,7 +226,6 @@ struct append {
     uint32_t events;                     // how many events in all
     uint16_t actor;                      // ACTOR, HOLLOW; PRODUCE, SYSTEM: a result
     uint64_t last;                       // HOLLOW
-    bool is_half;                        // CHUNKS: the rest of the last produce may be lost
     bool needs_space;                    // VOTE: refused below the disk reserve
     const struct append_record *records; // RECORDS, VOTE
     uint32_t records_count;
@@ -288,9 +286,6 @@ struct numbered_names *store_numbered_names(struct store *store);
 // Whether the index is missing, or far behind because it is being rebuilt. Any thread.
 bool store_lacks_index(const struct store *store);
 
-// Whether new chunks may be compressed, if the configuration wants it. Any thread.
-void store_allow_compression(struct store *store, bool is_allowed);
-
 // What strands end with, as of the port's last refresh; sorted by actor. Valid until the next one.
 struct strand_end {
     uint16_t actor;
@@ -315,7 +310,7 @@ int store_system_events(struct store *store, const char *name, store_event_found
 // up. Blocking; any thread. Returns the first error of the callback or the disk.
 int store_lost_changes(struct store *store, store_event_found *found, void *context) MUST_CHECK;
 // Finds the end of the newest lost range that had system events without such copies, or the none
-// id. Only damage under a version up to 1.0.0 leaves these. Blocking; any thread. ERR_*.
+// id. Only damage before such copies existed leaves these. Blocking; any thread. ERR_*.
 int store_find_uncopied_loss(struct store *store, struct event_id *last_out) MUST_CHECK;
 // Returns the time, in ms since 1970, from which a counter that grows by COUNTERS_PER_MS_MAX stays
 // above the ids of this log. It is not later than the log's creation or its oldest event. 0:
@@ -514,9 +509,6 @@ uint64_t store_port_tails_version(const struct store_port *port);
 
 // Lowers the vector so that it includes no hidden event.
 void store_port_cut_tails(const struct store_port *port, struct version_vector *vector);
-
-// Tells the cluster's format. From FORMAT_COMPACT on, store_system_events may omit removals.
-void store_set_format(struct store *store, uint32_t format);
 
 struct sweep_progress {
     uint64_t written_bytes; // all chunks that the log has ever stored, uncompressed and with keys

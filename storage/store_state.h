@@ -38,7 +38,7 @@ enum { LOG_FORMAT = 1 };
 enum { RECORD_PREFIX_LENGTH = 7, RECORD_KEY_BYTES_MAX = 200 };
 #define META_SYSTEM "system/"         // and the key of a chunk with CHUNK_HAS_SYSTEM
 #define META_REMOVAL_CHUNKS "remove/" // the same for some that hold only removals or timers
-// The value of META_SYSTEM if the chunk's changes have copies. Versions up to 1.0.0 write "1".
+// The value of META_SYSTEM if the chunk's changes have copies. Old logs have "1".
 #define SYSTEM_CHUNK_COPIED "2"
 enum { SYSTEM_PREFIX_LENGTH = 7 };
 
@@ -231,7 +231,6 @@ struct store {
     atomic_uint_fast64_t appended_bytes; // queued and in commit
     atomic_uint_fast64_t index_behind;   // events published, not yet found by readers of the index
     struct latency_recorder syncs;       // written by the thread that has the turn to commit
-    atomic_bool may_not_compress;        // somebody in the cluster could not read it
     atomic_uint_fast64_t space_changes;  // see store_space_changes
     atomic_bool has_ample_space;         // as the newest store_refusal found
 };

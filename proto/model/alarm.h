@@ -88,7 +88,7 @@ int alarm_append_lines(const struct alarm_set *set, struct buffer *out) MUST_CHE
 // An alarm in a reply. The views point into the reply.
 struct alarm_line {
     struct bytes line;
-    struct bytes code; // empty: nodes up to 0.2.0 send some alarms without a code
+    struct bytes code; // empty: the line has no code
     struct bytes text;
 };
 

@@ -1,6 +1,5 @@
 // The tail of a checkpoint: the attempts, delays and leases of events that are not done, for the
-// next coordinator (docs/protocol.md, "Events of durable subscriptions"). Versions up to 0.3.0
-// ignore it.
+// next coordinator (docs/protocol.md, "Events of durable subscriptions"). It may be missing.
 #pragma once
 
 #include "proto/base/bytes.h"

@@ -39,7 +39,7 @@ static inline bool follower_only_shows_progress(enum follower_kind kind)
 }
 
 bool name_has_prefix(struct bytes name, const char *prefix);
-// A link of version 1.0.0 does not mark its bookmark, so the name decides.
+// A stored bookmark of a link may lack its mark, so the name decides.
 bool name_is_link_bookmark(struct bytes name);
 
 // --- Notes -------------------------------------------------------------------------------------

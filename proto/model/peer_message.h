@@ -38,50 +38,24 @@ enum peer_message_kind {
     PEER_CAUSES = 118,   // the possible causes of the events that follow
 };
 
-enum { PEER_VERSION_MIN = 1, PEER_VERSION_MAX = 1 };
+// The two versions do not differ. A later release can refuse the nodes that lack 2 by number.
+enum { PEER_VERSION_MIN = 1, PEER_VERSION_MAX = 2 };
 
-// Formats and encodings that a node reads, and what else it can do; bits. A node writes only what
-// every member reads.
+// Bits of a hello.
 enum peer_ability {
-    PEER_READS_CHUNK_1 = 1 << 0, // CHUNK_FORMAT 1
-    PEER_READS_LZ4 = 1 << 1,
-    // Takes FORWARD and hosts what comes, whatever it thinks itself who coordinates; without it the
-    // node is none of those that a group's coordinator is chosen from.
-    PEER_COORDINATES = 1 << 2,
-    // Encrypts a link with one that says so too; not for the whole cluster, so not among
-    // PEER_ABILITIES.
-    PEER_ENCRYPTS = 1 << 3,
-    PEER_CHECKS_TOKENS = 1 << 4, // the node's own affair, so not among PEER_ABILITIES
-    // Says LOST and understands it, and takes chunks that end within a produce in front of it; of
-    // each link alone, too.
-    PEER_TELLS_LOST = 1 << 5,
-    PEER_READS_FORMAT_2 = 1 << 6,  // format.h; the gate decides, so not among PEER_ABILITIES
-    PEER_READS_ACCOUNTED = 1 << 7, // in HTTP cursors; cursor_gate.c decides
-    PEER_READS_FORMAT_3 = 1 << 8,
-    PEER_JUDGES_TRANSACTIONS = 1 << 9, // as a leader; of each link alone
-    PEER_KNOWS_SAFEGUARDS = 1 << 11,   // keep-after-done and the right to read; version_gate.c
-    PEER_TELLS_POLICIES = 1 << 12,     // sends and takes POLICIES; of each link alone
-    PEER_KNOWS_FOLLOWERS = 1 << 13,    // answers a forwarded FOLLOWER or REPORT; likewise
-    PEER_KNOWS_TUNING = 1 << 14,       // and the backoff of subscriptions; version_gate.c
-    PEER_TELLS_CAUSES = 1 << 15,       // sends and takes CAUSES; of each link alone
-    // The dialer's cluster has or had a member at the dialled address; of each link alone.
+    // Every node announces all of these, and requires them. The last release looks for each bit:
+    // without bit 15, for example, it silently sends no causes.
+    PEER_ABILITIES = 0x2fbf7,
+    PEER_ENCRYPTS = 1 << 3, // the link is encrypted if both sides announce it
+    // The dialer's cluster has or had a member at the dialled address.
     PEER_EXPECTS_MEMBER = 1 << 16,
-    PEER_READS_FORMAT_4 = 1 << 17,
+    PEER_READS_NEXT_FORMAT = 1 << 18, // FORMAT_NEXT
 };
-#define PEER_ABILITIES ((uint32_t)(PEER_READS_CHUNK_1 | PEER_READS_LZ4 | PEER_COORDINATES))
-#define PEER_READS_ALL_FORMATS                                                                     \
-    ((uint32_t)(PEER_READS_FORMAT_2 | PEER_READS_FORMAT_3 | PEER_READS_FORMAT_4))
 
 // The highest format of a cluster that a node with these abilities reads.
 static inline uint32_t peer_format_max(uint32_t abilities)
 {
-    if (abilities & PEER_READS_FORMAT_4) {
-        return FORMAT_TIMERS;
-    }
-    if (abilities & PEER_READS_FORMAT_3) {
-        return FORMAT_COMPACT;
-    }
-    return abilities & PEER_READS_FORMAT_2 ? FORMAT_NUMBERED : FORMAT_FIRST;
+    return abilities & PEER_READS_NEXT_FORMAT ? FORMAT_NEXT : FORMAT_RELEASED;
 }
 
 // One start of a node. A run that is the successor of another names it in its history.
@@ -94,7 +68,7 @@ struct peer_hello {
     uint32_t version_min;
     uint32_t version_max;
     uint32_t abilities;
-    struct bytes server_version; // "weir 0.1.0"
+    struct bytes server_version; // "weir 1.3.0"
     struct bytes cluster_name;
     struct uuid cluster; // zero: none yet
     struct uuid node;
@@ -108,7 +82,7 @@ struct peer_hello {
     uint8_t nonce[32];                  // for the other side's proof
     struct uuid access_on;              // the ON by which clients need a token; zeros: they do not
     struct bytes access_held;           // while they do: a vector of the events of access held
-    uint32_t format;                    // of its cluster, if that is above FORMAT_FIRST; else 0
+    uint32_t format;                    // of its cluster; 0 means FORMAT_FIRST
 };
 
 // HMAC-SHA-256 with the cluster secret over a label, the role of the sender, both hellos as they
@@ -294,7 +268,7 @@ struct peer_answer {
     struct uuid cluster; // ADMIT
     struct bytes text;   // why it is refused; ADMIT: the cluster's name
     struct bytes chunk;  // CHUNK: it; COUNTS: two vectors, the heads and the counts
-    uint64_t swept_first; // HEAD: the start of the empty range around `counter`; 0: not said
+    uint64_t swept_first; // HEAD: the start of the empty range around `counter`, or 0
 };
 
 // One channel is one consumer, from its ATTACH on. Its number is chosen by the side that forwards

@@ -13,8 +13,7 @@ enum {
     FIXED_LENGTH = 36,
     TAIL_LENGTH = 12,
     FLAG_DONE_BY = 1 << 0,
-    // Version 1.0.0 ignores this flag, so it replaces the earlier policy with a policy that has no
-    // `done_by`. If it skipped the event instead, it would keep enforcing the earlier policy.
+    // Replaces the flag of `done_by`, which such a policy has too.
     FLAG_AFTER_DONE = 1 << 1,
 };
 

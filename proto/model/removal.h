@@ -21,8 +21,7 @@ struct removal {
     uint64_t due_ms;           // if not 0, only events whose time to live had ended by then
     // The position lies behind the seals of retired actors. Only a node that kept such events must
     // remove them; the others never get them, so they neither wait for them nor tell consumers.
-    // Its `due_ms` takes every event with a lower timestamp. Version 0.3.0 reads that as a due
-    // time, and so takes a subset of these events.
+    // Its `due_ms` takes every event with a lower timestamp.
     bool is_behind_seals;
     bool is_erasure; // from `weir rm`: the bytes must leave the files soon
     // A view. If it is not empty, the removal is a trim by the leader: it has an exact name, and

@@ -1,6 +1,6 @@
 // The details of a removal say which events it takes, so that a node tells only the consumers who
 // lose one. They follow the removal's position. They never change which events are removed, and
-// version 0.3.0 ignores them.
+// may be missing.
 //
 // Their bytes, big-endian: u8 version (1), u8 flags, and then entries: u8 kind, u16 actor, u64
 // first counter, u64 last counter, u16 length of a name, the name.
@@ -23,7 +23,7 @@ enum detail_kind {
     DETAIL_SOURCE = 3,   // the removals of this actor up to the counter `last` are its sources
     DETAIL_ORIGINAL = 4, // it is a copy of this actor's removal `last`, which lies after a seal
     // The stored position of a durable subscription includes the removal's whole position. The
-    // actor and `last` are the id of its generation. Version 1.0.0 ignores details with this kind.
+    // actor and `last` are the id of its generation.
     DETAIL_FINISHED_BY = 5,
 };
 

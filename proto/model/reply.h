@@ -90,7 +90,7 @@ const char *error_detail_name(enum error_detail detail);
 
 struct reply_hello {
     uint32_t version;
-    struct bytes server_version; // "weir 0.1.0"
+    struct bytes server_version; // "weir 1.3.0"
     uint32_t features;
     uint16_t actor;
     struct bytes cluster_name;
@@ -100,7 +100,7 @@ struct reply_hello {
     struct bytes formers;     // uuids of the clusters that it was restored from, newest first
     bool may_lack_formers;    // a new member that is catching up cannot tell; `formers` is empty
     uint64_t restore_counter; // the strands of the latest backup end below it; 0: unknown
-    bool tells_seals;         // only with `formers`; false from version 1.0.0, and without access
+    bool tells_seals;         // only with `formers`; false without access
     struct bytes seals;       // an encoded cursor for each of `formers`; empty: not known yet
 };
 
@@ -222,7 +222,7 @@ struct reply_cluster {
     uint16_t voters[VOTERS_MAX];
     uint32_t voters_count;
     uint64_t checksum;          // VERIFY: of the node's log; 0: none
-    struct bytes member_alarms; // see cluster_alarms_find; empty from nodes up to 0.3.0
+    struct bytes member_alarms; // see cluster_alarms_find
     struct bytes why_no_leader; // empty: there is a leader, or one is chosen when it is needed
 };
 
@@ -254,7 +254,7 @@ struct reply_removed {
     struct removal_count count;
     struct bytes text;      // for people; may be empty
     struct bytes unreached; // actors of members that may lack the removal, 2 bytes each, big-endian
-    struct event_id id;     // of the removal's own event; none after a dry run, or from old nodes
+    struct event_id id;     // of the removal's own event; none after a dry run
     uint64_t timers;        // waiting timers of the namespace, which go with it
 };
 

@@ -62,7 +62,7 @@ enum feature {
     FEATURE_PROGRESS = 1 << 7,     // gets a PONG with id 0 while one of its frames arrives slowly
     FEATURE_SAFE_POINTS = 1 << 8,  // a node that announces it accepts `safe_point_events`
     FEATURE_LAST_ID = 1 << 9,      // a node that announces it reads the last id of a produce
-    FEATURE_QUEUES = 1 << 10, // a node that announces it knows timers, and what FORMAT_TIMERS adds
+    FEATURE_QUEUES = 1 << 10,      // a node that announces it knows timers, pauses and rate limits
     FEATURE_ADMINISTERS = 1 << 11, // moves no events, so a full node may give it a reserved place
 };
 

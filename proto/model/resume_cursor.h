@@ -27,4 +27,4 @@ int resume_cursor_cut(struct bytes text, struct bytes seals, struct buffer *out,
     "its reader may have seen events that are lost"
 #define RESUME_CURSOR_NO_SEALS                                                                     \
     "the cursor is of another cluster, from which this one was restored, but the node does not "   \
-    "tell how far: check the token, or upgrade a node of version 1.0.0"
+    "tell how far: check the token"

@@ -18,8 +18,7 @@ enum {
     TRIM_TAG = 't',
     TAGGED_HEAD_LENGTH = 2,
     MONITOR_TAG = 'm', // for the same reason, after the rights to trim
-    // The rights to read follow, like those to trim. Version 1.0.0 stops at this byte, so it sees a
-    // token without them, which is not for URLs and does not delegate.
+    // The rights to read follow, like those to trim.
     READ_TAG = 'r',
     // Replaces FLAG_URL if the token produces or reads, which released versions refuse together
     // with that flag. They see an ordinary token that produces, and do not accept it in a URL.

@@ -38,7 +38,6 @@ static inline bool step_kind_is_part(enum step_kind kind)
     return kind >= PART_APPEND && kind <= PART_FIRE;
 }
 
-// Whether the part needs FORMAT_TIMERS.
 static inline bool part_kind_is_timer(enum step_kind kind)
 {
     return kind >= PART_TIMER && kind <= PART_FIRE;
@@ -83,16 +82,15 @@ static inline struct step part_cancel_of(struct bytes target, struct event_id ti
 // steps still run, unless they are parts.
 enum step_outcome {
     STEP_DONE = 0,
-    STEP_SKIPPED = 1,       // by `needs_events`
-    STEP_PLAIN_ONLY = 2,    // the namespace has only plain events
-    STEP_TOO_MANY_GAPS = 3, // DELETE: before FORMAT_COMPACT, at TRIMMED_GAPS_MAX gaps
-    STEP_CONFLICT = 4,      // a part's expectation does not hold
+    STEP_SKIPPED = 1,    // by `needs_events`
+    STEP_PLAIN_ONLY = 2, // the namespace has only plain events
+    STEP_CONFLICT = 4,   // a part's expectation does not hold. 3 must not be reused
 };
 
 // A produce without steps reports STEP_PLAIN_ONLY as WIRE_REFUSED, with these words in the text.
 #define TEXT_HAS_PLAIN_ONLY "has only plain events, so it cannot get numbers"
 
-// Frozen bits of the protocol: the number in the result of a PART_TIMER. Version 1.2.0 sets none.
+// Frozen bits of the protocol: the number in the result of a PART_TIMER.
 enum timer_remark {
     TIMER_REMARK_RAISED = 1 << 0,  // it is due over a minute late, because the position is ahead
     TIMER_REMARK_DOUBTED = 1 << 1, // timers wait, because the leader doubts its clock

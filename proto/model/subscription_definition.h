@@ -42,7 +42,7 @@ struct subscription_definition {
     uint32_t checkpoint_every;    // acknowledgements; at least 1
     uint32_t checkpoint_after_ms; // at least 1
     uint32_t queue;               // events that wait in the group; at least 1
-    struct retry_backoff backoff; // version 1.0.0 cannot decode a definition that sets it
+    struct retry_backoff backoff;
     // Only a tuning sets these.
     uint32_t is_paused;      // 0 or 1
     uint32_t rate_events;    // deliveries in each period, at most RATE_EVENTS_MAX; 0: no limit
@@ -60,7 +60,7 @@ int subscription_definition_check(const struct subscription_definition *definiti
 bool subscription_definition_equal(const struct subscription_definition *a,
                                    const struct subscription_definition *b);
 
-// Removes what version 1.1.0 cannot decode: the pause, the rate limit and the alternatives.
+// Removes the pause, the rate limit and the alternatives, for a client without FEATURE_QUEUES.
 void subscription_definition_hide_queue(struct subscription_definition *definition);
 
 // It must be sound. ERR_MEMORY leaves `out` as it was.

@@ -34,7 +34,7 @@ static int append_extension(const struct subscription_event *event, struct buffe
     return append_field(bytes_of(extension, sizeof extension), out);
 }
 
-// The backoff is kept out of the definition, so that version 1.0.0 still sees the subscription.
+// The backoff is stored outside the definition.
 // The pause and the rate limit are only in tunings.
 static int append_made(const struct subscription_event *event, struct buffer *out)
 {
@@ -110,7 +110,7 @@ static bool take_field(struct bytes *rest, struct bytes *field_out)
     return true;
 }
 
-// Version 1.0.0 ignores the bytes after the start, so they cannot make the event invalid.
+// The bytes after the start are optional, so they cannot make the event invalid.
 static bool take_start(struct bytes *rest, struct subscription_event *event)
 {
     struct bytes accounted;

@@ -48,7 +48,7 @@ struct subscription_event {
     struct subscription_definition definition; // CREATED, RESET
     struct bytes start;                        // CREATED, RESET: a cursor, encoded
     struct bytes accounted;     // CREATED, RESET: accounted_encode with the filter hash 0, or empty
-    struct event_id origin;     // RESET: see subscription_fold_origin; none from version 1.0.0
+    struct event_id origin;     // RESET: see subscription_fold_origin; may be none
     struct tuning tuning;       // TUNED
     struct event_id generation; // CHECKPOINT
     struct bytes position;      // CHECKPOINT: position_encode

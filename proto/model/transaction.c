@@ -171,17 +171,6 @@ uint32_t transaction_count_parts(struct bytes steps)
     return count;
 }
 
-bool transaction_has_timers(struct bytes steps)
-{
-    struct step part;
-    while (step_next(&steps, &part) == 0) {
-        if (part_kind_is_timer(part.kind)) {
-            return true;
-        }
-    }
-    return false;
-}
-
 struct step transaction_part_at(struct bytes steps, uint32_t index)
 {
     struct step part;

@@ -20,9 +20,6 @@ int part_reason(struct reason *reason, int err, uint32_t index, uint32_t count, 
 // Counts the parts, up to and including the first malformed one.
 uint32_t transaction_count_parts(struct bytes steps);
 
-// Whether a part sets or cancels a timer. The parts after a malformed one do not count.
-bool transaction_has_timers(struct bytes steps);
-
 // Returns the part with this index, which the well-formed `steps` must hold.
 struct step transaction_part_at(struct bytes steps, uint32_t index);
 

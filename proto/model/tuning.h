@@ -19,7 +19,7 @@ enum tuning_option {
 enum {
     TUNING_OPTIONS = 8,
     TUNING_ALL = (1 << TUNING_OPTIONS) - 1,
-    TUNING_FIRST_OPTIONS = 5, // those of version 1.1.0, which a definition can be created with
+    TUNING_FIRST_OPTIONS = 5, // the options that a definition can be created with
     TUNING_FIRST = (1 << TUNING_FIRST_OPTIONS) - 1,
     TUNING_LENGTH = 4 + 4 * TUNING_FIRST_OPTIONS,
     TUNING_MORE_LENGTH = 4 * (TUNING_OPTIONS - TUNING_FIRST_OPTIONS),

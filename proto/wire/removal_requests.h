@@ -5,8 +5,7 @@
 #include "proto/model/request.h"
 #include "proto/wire/unpack.h"
 
-// On the wire, SET with `done_by` has its own number and two more elements. Version 0.3.0 ignores
-// unknown elements, and would confirm a policy without them.
+// On the wire, SET with `done_by` has its own number and two more elements.
 enum { RETENTION_SET_DONE_BY = 3, DONE_BY_ELEMENTS = 2 };
 
 void unpack_remove(struct unpack *unpack, struct request_remove *remove);

@@ -105,7 +105,7 @@ static unsigned status_tail_count(const struct reply_status *status)
     if (status->missing_removals.length > 0) {
         return 7;
     }
-    return status->format > FORMAT_NUMBERED ? 6 : 5;
+    return 6;
 }
 
 static void pack_status_tail(struct pack *pack, const struct reply_status *status)
@@ -115,11 +115,9 @@ static void pack_status_tail(struct pack *pack, const struct reply_status *statu
     pack_uint(pack, status->log_bytes);
     pack_uint(pack, status->removals_pending);
     pack_uint(pack, status->compaction_bytes);
-    if (count >= 5) {
+    if (count >= 6) {
         pack_uint(pack, status->user_events);
         pack_uint(pack, status->user_namespaces);
-    }
-    if (count >= 6) {
         pack_uint(pack, status->format);
     }
     if (count >= 7) {
@@ -140,8 +138,6 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
     bool has_log = status->has_user_counts ||
                    (status->log_bytes | status->removals_pending | status->compaction_bytes) != 0;
     bool has_format = has_log || status->format != 0;
-    // `weir backup` of 0.3.0 refuses a format above 2, although it copies those chunks correctly.
-    bool has_later_format = status->has_user_counts && status->format > FORMAT_NUMBERED;
     pack_front(pack, reply, 16 + has_format + has_log, out);
     pack_text(pack, status->version);
     pack_uint(pack, status->uptime_ms);
@@ -160,7 +156,7 @@ static void pack_status(struct pack *pack, const struct reply *reply, struct buf
     pack_uint(pack, status->index_behind);
     pack_text(pack, status->alarms);
     if (has_format) {
-        pack_uint(pack, has_later_format ? FORMAT_NUMBERED : status->format);
+        pack_uint(pack, status->format);
     }
     if (has_log) {
         pack_status_tail(pack, status);

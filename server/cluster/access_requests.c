@@ -117,12 +117,12 @@ static bool say_who_knows(const struct cluster *cluster, struct event_id id, boo
     return missing == 0;
 }
 
-// Whether clients can need a token from now on: every member must be able to check them, and have
+// Whether clients can need a token from now on: every member must be there to check them, and have
 // proved that it knows the secret.
 static enum wire_error check_members(const struct cluster *cluster, struct reason *reason)
 {
     struct member_names unable = {0};
-    member_names_add_unable(&unable, cluster, PEER_CHECKS_TOKENS);
+    member_names_add_unable(&unable, cluster, FORMAT_RELEASED);
     bool is_wrong = true;
     if (unable.count > 0) {
         reason_set(reason, 0, "not all members can check tokens now: %.*s", (int)unable.text.length,
@@ -223,10 +223,6 @@ static enum wire_error check_token(const struct cluster *cluster,
     } else if (rights.is_for_url && token.expires_ms == 0) {
         reason_set(reason, 0,
                    "others may see a token for URLs, so it must expire: add --expires 1d");
-    } else if (rights.trim.count > 0 &&
-               atomic_load(&cluster->node->view.format) < FORMAT_NUMBERED) {
-        reason_set(reason, 0, "the right to trim needs format 2; run `weir cluster upgrade`");
-        return WIRE_NEEDS_UPGRADE;
     } else {
         return 0;
     }
@@ -293,7 +289,6 @@ static int add_token(struct access_change *change, struct access_event event, co
     return err;
 }
 
-// Other tokens get no key: released nodes refuse to change the expiry of a token that has one.
 static bool needs_key(struct bytes encoded)
 {
     struct rights rights;

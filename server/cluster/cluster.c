@@ -83,14 +83,6 @@ static void publish_seals(struct cluster *cluster)
     cluster_publish_known_seals(cluster);
 }
 
-void cluster_update_cursor_gate(struct cluster *cluster)
-{
-    struct replica_record record;
-    if (cursor_gate_look(cluster, &record) && cluster_defer_record(cluster, record) == 0) {
-        cluster->has_cursor_record = record.value.length > 0;
-    }
-}
-
 // Members change rarely: counted again when their number does, or some time has passed.
 static uint32_t members_now(struct cluster *cluster)
 {
@@ -103,7 +95,6 @@ static uint32_t members_now(struct cluster *cluster)
         atomic_store(&cluster->node->view.members, active > 0 ? active : 1);
         cluster_publish_alarms(cluster);
         cluster_share_alarms(cluster);
-        cluster_update_cursor_gate(cluster);
         publish_seals(cluster);
     }
     return atomic_load(&cluster->node->view.members);
@@ -117,9 +108,6 @@ static void publish_view(struct cluster *cluster)
     cluster_publish_former_seals(cluster);
     uint32_t members = members_now(cluster);
     cluster_publish_may_lack_events(cluster);
-    bool compress = (replica_abilities(cluster->replica) & PEER_READS_LZ4) != 0;
-    atomic_store(&view->compress, compress && cluster->node->compress);
-    store_allow_compression(cluster->node->store, compress);
     cluster_publish_majority(cluster);
     uint64_t frontier = replica_frontier(cluster->replica);
     atomic_store(&view->waits_for, replica_frontier_waits_for(cluster->replica));
@@ -301,7 +289,6 @@ static void tell_peers(struct cluster *cluster)
     LIST_FOR_EACH(&cluster->peers, link)
     {
         struct peer *peer = container_of(link, struct peer, link);
-        peer_must_check_tokens(peer);
         peer_return_credit(peer);
         peer_tell_access(peer);
         peer_tell_policies(peer);

@@ -24,8 +24,8 @@ struct cluster_config {
     struct uuid former; // of the backup over which it founds or has founded a cluster; or zero
     uint16_t wanted_actor;
     bool bootstrap;
-    bool is_named;          // the cluster name is not the default
-    uint32_t founds_format; // for tests of the upgrade; 0: the newest
+    bool is_named;      // the cluster name is not the default
+    bool tests_upgrade; // reads FORMAT_NEXT, but founds a cluster with FORMAT_RELEASED
     bool was_clean;
     bool is_restored; // the data directory was put there since the last run
     bool is_last;     // no other member is left

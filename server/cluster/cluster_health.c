@@ -116,7 +116,6 @@ static bool may_lack_events(const struct cluster *cluster)
     uint32_t links_count = replica_links(cluster->replica, links);
     bool is_cut_off =
         members_count <= LINKS_FULL_MESH ? 2 * (links_count + 1) < members_count : links_count == 0;
-    // Beside a member of version 0.3.0 every node counts as fit, even with a full disk.
     return is_cut_off || cluster->series.log.is_full ||
            replica_fitness(cluster->replica, 0) != FITNESS_GOOD;
 }
@@ -241,8 +240,7 @@ void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *wh
         (series.lacks_space && !cluster->series.log.is_full)) {
         replica_series_why_not(cluster->replica, why_out);
     }
-    if (series.phase != SERIES_ABSENT || !is_mesh(cluster) ||
-        atomic_load(&cluster->node->view.format) < FORMAT_NUMBERED) {
+    if (series.phase != SERIES_ABSENT || !is_mesh(cluster)) {
         return;
     }
     struct member_names names = {0};

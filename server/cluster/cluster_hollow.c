@@ -1,8 +1,8 @@
 // Ranges of strands that are lost everywhere. Where this node holds the strand beyond one, but
 // damaged, the range gives way at once. Where its copy ends in front of one, the strand goes on
 // behind it as soon as the hash that is lost is known. The member from which the strand is pulled
-// says it (LOST); an earlier version does not, but the next chunk names it; and behind the seal of
-// a retired actor, where nobody has anything more, the seal does.
+// says it (LOST), and the next chunk names it; and behind the seal of a
+// retired actor, where nobody has anything more, the seal does.
 
 #include <stdlib.h>
 

@@ -88,12 +88,6 @@ static uint64_t series_start(void *context, uint16_t series)
     return start;
 }
 
-static uint32_t cluster_format(void *context)
-{
-    const struct cluster *cluster = context;
-    return atomic_load(&cluster->node->view.format);
-}
-
 static size_t removals_pending(void *context)
 {
     const struct cluster *cluster = context;
@@ -185,7 +179,7 @@ static uint64_t wall_clock_ms(void *context)
 static void *allowed_compress_state(void *context)
 {
     const struct cluster *cluster = context;
-    return atomic_load(&cluster->node->view.compress) ? cluster->service->compress_state : NULL;
+    return cluster->node->compress ? cluster->service->compress_state : NULL;
 }
 
 static void wake_first_loop(void *context)
@@ -214,7 +208,6 @@ int cluster_make_leader(struct cluster *cluster)
                 .vector = log_vector,
                 .removals_pending = removals_pending,
                 .series_start = series_start,
-                .format = cluster_format,
                 .probe_keys = probe_keys,
                 .holes_serial = holes_serial,
                 .timer_time_ms = timer_time_ms,

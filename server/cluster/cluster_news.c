@@ -341,7 +341,6 @@ static int record_found(void *context, struct bytes key, struct bytes value)
     if (bytes_equal(key, bytes_of_text(UNLOGGED_POLICIES_RECORD))) {
         return cluster_take_saved_policies(context, value);
     }
-    cursor_gate_take_record(context, key);
     return cluster_tell(context, &event);
 }
 

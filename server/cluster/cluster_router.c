@@ -30,8 +30,6 @@ static void look_at_series(struct cluster *cluster, struct series_view *out)
     case SERIES_FOLLOWING: {
         const struct peer *peer = cluster_peer(cluster, out->series.link);
         out->view.link = peer ? peer->routed : NULL;
-        out->view.lacks_transactions =
-            out->view.link && !(peer->hello->message.hello.abilities & PEER_JUDGES_TRANSACTIONS);
         if (!out->view.link) {
             reason_set(&out->why_not, 0, "this node has no link to the leader; use another node");
         }

@@ -267,7 +267,6 @@ struct cluster {
     } complaints[COMPLAINTS_MAX];
     uint32_t complaints_next;
     uint32_t members_counted;
-    bool has_cursor_record; // cursor_gate.c
     struct instant members_due;
     struct buffer alarms; // scratch
     struct {
@@ -280,9 +279,6 @@ struct cluster {
 
 // Tells the replica, and does what it decides. ERR_MEMORY: nothing was decided.
 int cluster_tell(struct cluster *cluster, struct replica_event *event) MUST_CHECK;
-
-// Looks at the gate of cursor_gate.c, and writes its record ahead of later decisions.
-void cluster_update_cursor_gate(struct cluster *cluster);
 
 // As cluster_tell where there is nothing to fall back to: without memory the cluster fails.
 void cluster_tell_surely(struct cluster *cluster, struct replica_event *event);
@@ -308,10 +304,13 @@ void cluster_dispatch(struct cluster *cluster);
 
 // --- format_gate.c -----------------------------------------------------------------------------
 
+// The highest format that this node reads, and the abilities that it announces on every link.
+uint32_t format_gate_newest(const struct cluster *cluster);
+uint32_t format_gate_abilities(const struct cluster *cluster);
 // Makes a higher format durable, and publishes it. The caller must then end all links. ERR_BUSY:
 // this node is changing its identity; ERR_MEMORY, or an error of the disk.
 int format_gate_raise(struct cluster *cluster, uint32_t format) MUST_CHECK;
-// False if a proven peer would be in this node's cluster, and cannot read its format.
+// False if a proven peer is too old, or would be in this node's cluster and cannot read its format.
 bool format_gate_accepts(const struct peer *peer, struct reason *why_not);
 enum format_outcome {
     FORMAT_FITS,
@@ -539,9 +538,9 @@ bool member_names_next(struct member_names *names, const struct cluster *cluster
 // `remark` follows the name.
 void member_names_add(struct member_names *names, const struct replica_member *member,
                       const char *remark);
-// Names the members that lack the ability or cannot be reached, each with the remedy.
+// Names the members that do not read the format or cannot be reached, each with the remedy.
 void member_names_add_unable(struct member_names *names, const struct cluster *cluster,
-                             enum peer_ability ability);
+                             uint32_t format);
 
 // --- cluster_upgrade.c -------------------------------------------------------------------------
 
@@ -620,15 +619,3 @@ void cluster_publish_why_not(struct cluster *cluster);
 void cluster_publish_leading(struct cluster *cluster);
 // For a new node that has fetched the log: whether some of those events are not visible yet.
 bool cluster_holds_history_back(struct cluster *cluster);
-
-// --- cursor_gate.c -------------------------------------------------------------------------------
-
-void cursor_gate_take_record(struct cluster *cluster, struct bytes key); // at the start
-// Opens or closes the gate. Returns true if its record must change.
-bool cursor_gate_look(struct cluster *cluster, struct replica_record *record_out);
-
-// --- version_gate.c ----------------------------------------------------------------------------
-
-// Returns true, with a reason, if the request sets something that a member is too old for.
-bool version_gate_refuses(const struct cluster *cluster, const struct request *request,
-                          struct reason *why);

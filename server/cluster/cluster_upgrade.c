@@ -38,12 +38,9 @@ void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text
     struct member_names lacking = {0};
     struct reason head;
     name_lacking(&lacking, cluster);
-    reason_set(&head, 0, "the cluster %s has format %u%s",
+    reason_set(&head, 0, "the cluster %s has format %u",
                cluster->upgrade_until.ns == INSTANT_NEVER.ns ? "already" : "now",
-               own_format(cluster),
-               own_format(cluster) < FORMAT_NEWEST
-                   ? " (for a newer one, upgrade all members and repeat this command)"
-                   : "");
+               own_format(cluster));
     *text_out = head;
     if (lacking.count > 0 && is_large(cluster)) {
         reason_set(text_out, 0,
@@ -60,13 +57,8 @@ void cluster_upgrade_describe(const struct cluster *cluster, struct reason *text
 
 static bool all_can_read(const struct cluster *cluster, uint32_t format, struct reason *why_not)
 {
-    static const enum peer_ability READS[FORMAT_NEWEST + 1] = {
-        [FORMAT_NUMBERED] = PEER_READS_FORMAT_2,
-        [FORMAT_COMPACT] = PEER_READS_FORMAT_3,
-        [FORMAT_TIMERS] = PEER_READS_FORMAT_4,
-    };
     struct member_names unable = {0};
-    member_names_add_unable(&unable, cluster, READS[format]);
+    member_names_add_unable(&unable, cluster, format);
     if (unable.count > 0) {
         reason_set(why_not, 0, "not all members can change to format %u now: %.*s", format,
                    (int)unable.text.length, (const char *)unable.text.data);
@@ -75,17 +67,14 @@ static bool all_can_read(const struct cluster *cluster, uint32_t format, struct 
     return unable.count == 0;
 }
 
-// Takes the highest format that all members read, as a node of 0.3.0 among them would.
 static enum wire_error raise_format(struct cluster *cluster, struct reason *why_not)
 {
     if (!replica_may_produce(cluster->replica, why_not)) {
         return WIRE_NOT_MEMBER;
     }
-    uint32_t format = FORMAT_NEWEST;
-    while (!all_can_read(cluster, format, why_not)) {
-        if (--format == own_format(cluster)) {
-            return WIRE_REFUSED;
-        }
+    uint32_t format = format_gate_newest(cluster);
+    if (!all_can_read(cluster, format, why_not)) {
+        return WIRE_REFUSED;
     }
     int err = format_gate_raise(cluster, format);
     if (err) {
@@ -103,7 +92,7 @@ enum wire_error cluster_upgrade_begin(struct cluster *cluster, bool *has_risen_o
 {
     const struct identity *identity = node_identity(cluster->node);
     *has_risen_out = false;
-    if (identity->actor != 0 && identity_format(identity) == FORMAT_NEWEST) {
+    if (identity->actor != 0 && identity_format(identity) == format_gate_newest(cluster)) {
         return 0;
     }
     enum wire_error error = raise_format(cluster, why_not);

@@ -41,11 +41,6 @@ static int route_call(struct cluster *cluster, struct call *call)
         member_waits_take_call(&cluster->member_waits, call);
         return 1;
     }
-    struct reason why_not;
-    if (version_gate_refuses(cluster, &call->request, &why_not)) {
-        call_refuse(cluster->node, call, WIRE_NEEDS_UPGRADE, why_not.text);
-        return 1;
-    }
     switch (route) {
     case ROUTE_CONSUMER:
         attachments_take_letter(cluster->attachments, &call->letter);

@@ -1,5 +1,6 @@
-// The format of the cluster (proto/model/format.h) at this node. It is part of the identity file,
-// so older versions refuse the directory, and it changes together with the cluster.
+// The gate between the last release and this version: which nodes may link, and how the format of
+// the cluster (proto/model/format.h) rises from FORMAT_RELEASED to FORMAT_NEXT. The format is part
+// of the identity file, so the last release then refuses the directory.
 //
 // It spreads by hellos, because an event could arrive after the chunks that need it. A node ends
 // all its links when its format rises, so the hello of a live link covers every chunk on that link.
@@ -13,9 +14,20 @@ static uint32_t own_format(const struct cluster *cluster)
     return identity_format(node_identity(cluster->node));
 }
 
+uint32_t format_gate_newest(const struct cluster *cluster)
+{
+    return cluster->config.tests_upgrade ? FORMAT_NEXT : FORMAT_NEWEST;
+}
+
+uint32_t format_gate_abilities(const struct cluster *cluster)
+{
+    bool reads_next = format_gate_newest(cluster) == FORMAT_NEXT;
+    return PEER_ABILITIES | (reads_next ? PEER_READS_NEXT_FORMAT : 0);
+}
+
 int format_gate_raise(struct cluster *cluster, uint32_t format)
 {
-    assert(format > own_format(cluster) && format <= FORMAT_NEWEST);
+    assert(format > own_format(cluster) && format <= format_gate_newest(cluster));
     if (cluster->next_format != 0) {
         return ERR_BUSY; // the file has this node's next identity already
     }
@@ -53,6 +65,13 @@ bool format_gate_accepts(const struct peer *peer, struct reason *why_not)
 {
     const struct cluster *cluster = peer->cluster;
     const struct peer_hello *hello = &peer->hello->message.hello;
+    if ((hello->abilities & PEER_ABILITIES) != PEER_ABILITIES) {
+        reason_set(why_not, 0,
+                   "%.*s is too old to link with weir " WEIR_VERSION ": stop all nodes of that "
+                   "version, and start them with the newer one. Their data stays",
+                   (int)hello->server_version.length, (const char *)hello->server_version.data);
+        return false;
+    }
     if (peer_format_max(hello->abilities) >= own_format(cluster) ||
         node_actor(cluster->node) == 0) {
         return true;
@@ -83,7 +102,7 @@ enum format_outcome format_gate_follow(const struct peer *peer, bool brings_chun
     if (!brings_chunks && (node_actor(cluster->node) == 0 || !peer_is_member_link(peer))) {
         return FORMAT_FITS;
     }
-    if (hello->format > FORMAT_NEWEST) {
+    if (hello->format > format_gate_newest(cluster)) {
         reason_set(why, 0,
                    "the cluster has format %u, which weir " WEIR_VERSION
                    " cannot read: upgrade that node",
@@ -104,7 +123,7 @@ enum format_outcome format_gate_follow(const struct peer *peer, bool brings_chun
 // The nodes that found a cluster together are all linked to the founder, and must be able to join.
 static uint32_t format_to_found(const struct cluster *cluster)
 {
-    uint32_t format = cluster->config.founds_format ? cluster->config.founds_format : FORMAT_NEWEST;
+    uint32_t format = cluster->config.tests_upgrade ? FORMAT_RELEASED : FORMAT_NEWEST;
     LIST_FOR_EACH(&cluster->peers, link)
     {
         const struct peer *peer = container_of(link, struct peer, link);
@@ -118,13 +137,13 @@ static uint32_t format_to_found(const struct cluster *cluster)
 // If the link to the admitting member has just ended, the next hello raises the format.
 static uint32_t format_to_join(const struct cluster *cluster, const struct uuid *joined)
 {
-    uint32_t format = FORMAT_FIRST;
+    uint32_t format = FORMAT_RELEASED;
     LIST_FOR_EACH(&cluster->peers, link)
     {
         const struct peer *peer = container_of(link, struct peer, link);
         const struct peer_hello *hello = peer->is_up ? &peer->hello->message.hello : NULL;
         if (hello && uuid_equal(&hello->cluster, joined) && hello->format > format &&
-            hello->format <= FORMAT_NEWEST) {
+            hello->format <= format_gate_newest(cluster)) {
             format = hello->format;
         }
     }
@@ -142,7 +161,7 @@ uint32_t format_gate_choose(const struct cluster *cluster, const struct replica_
         return strands_count > 0 ? own_format(cluster) : format_to_found(cluster);
     }
     // A founder that gives way has no events, and leaves its format behind with its cluster.
-    uint32_t needed = strands_count > 0 ? own_format(cluster) : FORMAT_FIRST;
+    uint32_t needed = strands_count > 0 ? own_format(cluster) : FORMAT_RELEASED;
     uint32_t joined = format_to_join(cluster, &become->cluster);
     return joined > needed ? joined : needed;
 }

@@ -30,7 +30,7 @@ void member_names_add(struct member_names *names, const struct replica_member *m
 
 // A node of a large cluster has no link to most members, so their last hello counts there.
 void member_names_add_unable(struct member_names *names, const struct cluster *cluster,
-                             enum peer_ability ability)
+                             uint32_t format)
 {
     bool is_mesh = replica_active_count(cluster->replica) <= LINKS_FULL_MESH;
     struct replica_member member;
@@ -40,7 +40,7 @@ void member_names_add_unable(struct member_names *names, const struct cluster *c
         }
         if (!member.is_connected && (is_mesh || member.abilities == 0)) {
             member_names_add(names, &member, ": wait for it, start or retire it");
-        } else if (!(member.abilities & ability)) {
+        } else if (peer_format_max(member.abilities) < format) {
             member_names_add(names, &member, ": upgrade it");
         }
     }

@@ -25,8 +25,7 @@ static const char OTHER_BINDING[] =
 void peer_tell_clock(struct peer *peer)
 {
     if (peer->state == PEER_LINKED &&
-        instant_reached(peer->clock_due, peer->cluster->service->now) &&
-        atomic_load(&peer->cluster->node->view.format) >= FORMAT_NUMBERED) {
+        instant_reached(peer->clock_due, peer->cluster->service->now)) {
         peer_send(peer, &(struct peer_message){.kind = PEER_HEARTBEAT});
     }
 }
@@ -210,11 +209,8 @@ static void send_hello(struct peer *peer)
             {
                 .version_min = PEER_VERSION_MIN,
                 .version_max = PEER_VERSION_MAX,
-                .abilities = PEER_ABILITIES | PEER_CHECKS_TOKENS | PEER_TELLS_LOST |
-                             PEER_READS_ALL_FORMATS | PEER_READS_ACCOUNTED |
-                             PEER_JUDGES_TRANSACTIONS | PEER_KNOWS_SAFEGUARDS |
-                             PEER_TELLS_POLICIES | PEER_KNOWS_FOLLOWERS | PEER_KNOWS_TUNING |
-                             PEER_TELLS_CAUSES | (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
+                .abilities =
+                    format_gate_abilities(cluster) | (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),
                 .cluster = identity->cluster,
@@ -227,7 +223,7 @@ static void send_hello(struct peer *peer)
                 .runs_count = identity->run_randoms_count,
                 .address = bytes_of_text(cluster->config.advertise.text),
                 .access_on = has_on ? access->heard : (struct uuid){{0}},
-                .format = identity->format > FORMAT_FIRST ? identity->format : 0,
+                .format = identity_format(identity),
             },
     };
     struct peer_hello *hello = &message.hello;
@@ -277,24 +273,6 @@ static void send_proof(struct peer *peer)
     peer_send(peer, &message);
 }
 
-static bool checks_tokens(struct peer *peer, const struct peer_hello *hello)
-{
-    bool checks = (hello->abilities & PEER_CHECKS_TOKENS) != 0;
-    if (!checks) {
-        refuse(peer, REFUSAL_VERSION, "that node cannot check the tokens of clients: upgrade it");
-    }
-    return checks;
-}
-
-void peer_must_check_tokens(struct peer *peer)
-{
-    bool is_access_on = !uuid_is_zero(&peer->cluster->access.heard) ||
-                        cluster_access_is_forced(&peer->cluster->access);
-    if (is_access_on && peer->hello && peer->state != PEER_ENDED) {
-        (void)checks_tokens(peer, &peer->hello->message.hello);
-    }
-}
-
 static void take_hello(struct peer *peer, const struct peer_message *message, struct bytes wire)
 {
     const struct peer_hello *hello = &message->hello;
@@ -305,9 +283,6 @@ static void take_hello(struct peer *peer, const struct peer_message *message, st
     }
     bool is_access_on = !uuid_is_zero(&peer->cluster->access.heard) ||
                         cluster_access_is_forced(&peer->cluster->access);
-    if (is_access_on && !checks_tokens(peer, hello)) {
-        return;
-    }
     if (peer->cluster->config.secret.length == 0 && (is_access_on || !peer->is_local)) {
         refuse(peer, REFUSAL_ADDRESS,
                "without a cluster secret only peers on the same machine are accepted, and none "
@@ -323,8 +298,8 @@ static void take_hello(struct peer *peer, const struct peer_message *message, st
     bool is_encrypted = peer->has_tls && (hello->abilities & PEER_ENCRYPTS) != 0;
     if (peer->cluster->config.must_encrypt && !is_encrypted) {
         refuse(peer, REFUSAL_VERSION,
-               "one node only accepts encrypted links (cluster_tls: required): upgrade the other, "
-               "and give every member the same cluster_secret_file");
+               "one node only accepts encrypted links (cluster_tls: required): "
+               "give every member the same cluster_secret_file");
         return;
     }
     peer->hello = peer_parcel_new(message);
@@ -421,10 +396,8 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     buffer_deinit(&peer->other_hello);
     peer->state = PEER_LINKED;
     peer->clock_due = instant_add(peer->cluster->service->now, duration_ms(PEER_FIRST_CLOCK_MS));
-    peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor,
-                         peer->hello->message.hello.abilities);
+    peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor);
     peer->is_up = true;
-    cluster_update_cursor_gate(peer->cluster);
     peer_tell_policies(peer); // before the first note, for which the other side's keeper waits
     if (cluster_tell(peer->cluster, &event)) {
         peer->is_up = false;

@@ -78,8 +78,7 @@ int peer_prepend_causes(struct peer *peer, struct peer_item *item)
 {
     struct peer_causes_out *out = &peer->causes_out;
     assert(!out->has_postponed);
-    if ((item->head.kind != PEER_CHUNKS && !has_numbered_events(&item->head)) ||
-        !(peer->hello->message.hello.abilities & PEER_TELLS_CAUSES)) {
+    if (item->head.kind != PEER_CHUNKS && !has_numbered_events(&item->head)) {
         return 0;
     }
     if (collect_causes(peer, item, &out->news)) {
@@ -108,13 +107,10 @@ int peer_note_causes(struct peer *peer, const struct peer_message *message)
     if (peer->state != PEER_LINKED || (message->kind != PEER_CHUNKS && !is_numbered)) {
         return 0;
     }
-    // The events of a member that names no causes may depend on any stored event.
-    const struct version_vector *causes = peer->hello->message.hello.abilities & PEER_TELLS_CAUSES
-                                              ? &peer->in.causes
-                                              : store_port_vector(cluster->service->port);
+    const struct version_vector *causes = &peer->in.causes;
     cluster->causes.own_named =
         MAX(cluster->causes.own_named, version_vector_get(causes, node_actor(cluster->node)));
-    return is_numbered ? version_vector_merge(&cluster->series.causes, &peer->in.causes) : 0;
+    return is_numbered ? version_vector_merge(&cluster->series.causes, causes) : 0;
 }
 
 // A job can overtake its chunk. If this node would refuse that chunk, it cannot give the job's

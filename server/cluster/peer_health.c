@@ -34,9 +34,7 @@ static bool may_be_copy(const struct peer *peer)
 void peer_tell_alarms(struct peer *peer)
 {
     const struct cluster *cluster = peer->cluster;
-    uint64_t pace = atomic_load(&cluster->node->view.format) >= FORMAT_COMPACT
-                        ? retention_own_pace(cluster->retention)
-                        : 0;
+    uint64_t pace = retention_own_pace(cluster->retention);
     bool is_pace_due = (pace != 0 || peer->pace_told != 0) &&
                        instant_reached(peer->pace_due, cluster->service->now);
     if (peer->state != PEER_LINKED ||

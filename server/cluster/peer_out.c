@@ -363,7 +363,7 @@ static void read_next(struct peer *peer)
         read->strand.position = position;
         read->bytes_max = PEER_FRAME_BYTES;
         read->strand.tells_hollow = true;
-        read->strand.takes_halves = peer_tells_lost(peer);
+        read->strand.takes_halves = true;
     }
     read->strand.upper_hash = replica_seal_hash(peer->cluster->replica, pull->actor, limit);
     version_vector_clear(&read->upper);

@@ -11,8 +11,7 @@ void peer_tell_policies(struct peer *peer)
 {
     const struct retention *retention = peer->cluster->retention;
     uint64_t serial = retention_policies_serial(retention);
-    if (peer->state != PEER_LINKED ||
-        !(peer->hello->message.hello.abilities & PEER_TELLS_POLICIES)) {
+    if (peer->state != PEER_LINKED) {
         return;
     }
     struct peer_message message = {.kind = PEER_POLICIES};

@@ -193,15 +193,6 @@ void peers_end(struct cluster *cluster, const char *text);
 // links that they have asked to close.
 void peers_flush_forwards(struct cluster *cluster);
 
-// While access is on: ends the link if that node has said hello and cannot check tokens.
-void peer_must_check_tokens(struct peer *peer);
-
-// Whether the other side knows of ranges that are lost, and of produces that end in front of one.
-static inline bool peer_tells_lost(const struct peer *peer)
-{
-    return peer->hello && (peer->hello->message.hello.abilities & PEER_TELLS_LOST) != 0;
-}
-
 // --- peer_access.c -------------------------------------------------------------------------------
 
 // Repeats what the hello says about access, if that has changed; each turn.

@@ -45,10 +45,5 @@ int peer_validate_chunks(struct peer *peer, const struct peer_chunks *chunks,
         out->events += chunk_events(&header);
         traits->has_holes |= header.gone != 0;
     }
-    if (traits->has_holes && peer->hello->message.hello.format < FORMAT_NUMBERED) {
-        return reason_set(reason, ERR_INVALID, "a thin chunk came from a cluster of format 1");
-    }
-    return header.open == 0 || peer_tells_lost(peer) || IS_PLANTED(PLANTED_HALF_PRODUCE)
-               ? 0
-               : reason_set(reason, ERR_INVALID, "the chunks end in the middle of a produce");
+    return 0;
 }

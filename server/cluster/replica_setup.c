@@ -35,7 +35,6 @@ static void fill_replica_config(const struct cluster *cluster, const struct clus
         .peers = from->peers,
         .peers_count = from->peers_count,
         .peer_names = cluster->names.all,
-        .abilities = PEER_ABILITIES,
         .clock = store_clock(cluster->node->store),
         .clock_unheard = counter_bound(store_counters_origin(cluster->node->store), now_ms),
         .clock_of_oldest = counter_bound(OLDEST_LOG_MS, now_ms),

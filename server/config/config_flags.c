@@ -2,7 +2,7 @@
 // key in the file. argp itself complains about flags that do not exist; what is wrong with a value
 // is said through the reason.
 
-#include "server/config/config_flags.h"
+#include <argp.h>
 
 #include <limits.h>
 #include <stdlib.h>
@@ -300,7 +300,7 @@ static void print_version(FILE *stream, struct argp_state *state)
     fprintf(stream, "weir-server %s\n", WEIR_VERSION);
 }
 
-const struct argp config_flags_argp = {
+static const struct argp config_flags_argp = {
     .options = OPTIONS, .parser = parse_flag, .doc = DOCUMENTATION};
 
 int config_read_flags(struct config *config, int argc, char **argv, struct reason *reason)

@@ -132,13 +132,6 @@ enum wire_error check_request(const struct attachments *attachments, struct byte
     if (!subscription_name_is_valid(name, reason)) {
         return WIRE_INVALID_ARGUMENT;
     }
-    if (definition && definition->is_numbered &&
-        atomic_load(&attachments->node->view.format) < FORMAT_NUMBERED) {
-        // An older member would not see the subscription.
-        reason_set(reason, 0,
-                   "this cluster has no numbered events yet: run `weir cluster upgrade'");
-        return WIRE_NEEDS_UPGRADE;
-    }
     enum wire_error wrong = definition ? check_definition(definition, reason) : 0;
     if (definition && !wrong) {
         wrong = check_rights(attachments, name, rights, definition, reason);

@@ -10,15 +10,13 @@
 
 enum {
     COORDINATOR_WAIT_MS = 60000,
-    BRIEF_MS = 1000,  // two nodes that dial each other may end both connections, and dial again
-    BEHIND_MS = 2000, // under steady load every member lacks the newest events
+    BRIEF_MS = 1000, // two nodes that dial each other may end both connections, and dial again
 };
 
 static void forget(struct coordinator *other)
 {
     version_vector_deinit(&other->wanted);
     version_vector_deinit(&other->theirs);
-    version_vector_deinit(&other->awaited);
 }
 
 void coordinators_deinit(struct coordinators *coordinators)
@@ -112,19 +110,6 @@ static bool judge(struct coordinator *other, const struct replica_link *link,
     return other->counts != counted;
 }
 
-// Version 0.3.0, the last without PEER_READS_ACCOUNTED, coordinates even while it cannot store.
-static void watch_old_member(struct coordinator *other, const struct replica_link *link,
-                             const struct version_vector *own, struct instant now)
-{
-    if ((link->abilities & PEER_READS_ACCOUNTED) || !link->held ||
-        (other->lacks_awaited && !version_vector_includes(link->held, &other->awaited))) {
-        return;
-    }
-    other->awaited_since = now;
-    other->lacks_awaited =
-        !version_vector_includes(link->held, own) && version_vector_copy(&other->awaited, own) == 0;
-}
-
 // Whether this node was in step with a member well before that link came up. That member goes on
 // choosing this node, and has missed the same events.
 static bool has_stayed(const struct coordinators *coordinators, const struct coordinator *returned)
@@ -150,7 +135,7 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
     for (uint32_t i = 0; i < count; i++) {
         // Extra links come and go every second. Each hand-over prolongs the inherited leases, so
         // the job of a dead worker would never be delivered again.
-        if (links[i].is_extra || !(links[i].abilities & PEER_COORDINATES)) {
+        if (links[i].is_extra) {
             continue;
         }
         struct coordinator *other = find_or_add(coordinators, &links[i], own, now);
@@ -158,7 +143,6 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
             is_changed |= judge(other, &links[i], own, now);
             is_changed |= links[i].sends_late && !other->sends_late;
             other->sends_late = links[i].sends_late;
-            watch_old_member(other, &links[i], own, now);
             bool is_behind = other->is_ahead && !has_stayed(coordinators, other);
             own_counts &= !is_behind || !other->counts;
             coordinators->lacks_history |= is_behind && !other->counts;
@@ -182,19 +166,6 @@ bool coordinators_set_fitness(struct coordinators *coordinators, link_id link, e
     }
     *noted = fitness;
     return true;
-}
-
-bool coordinators_is_behind(const struct coordinators *coordinators, link_id link,
-                            struct instant now)
-{
-    for (uint32_t i = 0; i < coordinators->others_count; i++) {
-        const struct coordinator *other = &coordinators->others[i];
-        if (other->link == link) {
-            return other->lacks_awaited &&
-                   instant_reached(instant_add(other->awaited_since, duration_ms(BEHIND_MS)), now);
-        }
-    }
-    return false;
 }
 
 bool coordinators_has_member(const struct coordinators *coordinators, uint16_t actor)

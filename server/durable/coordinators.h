@@ -20,10 +20,6 @@ struct coordinator {
     struct version_vector wanted; // what this node held then; until it counts
     struct version_vector theirs; // what it said first that it holds, until this node holds that
     bool is_noted;
-    // A member up to version 0.3.0: what this node held at `awaited_since`, until it holds that.
-    struct version_vector awaited;
-    struct instant awaited_since;
-    bool lacks_awaited;
 };
 
 // Zero-initialised knows nobody.
@@ -49,11 +45,6 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
 // Notes the fitness of the member at `link`; 0: of this node. True: it has changed.
 bool coordinators_set_fitness(struct coordinators *coordinators, link_id link,
                               enum fitness fitness);
-
-// Whether the member at `link` has lacked events of this node's log for a while, and is too old to
-// say so itself.
-bool coordinators_is_behind(const struct coordinators *coordinators, link_id link,
-                            struct instant now);
 
 // Whether this node has a link to the member.
 bool coordinators_has_member(const struct coordinators *coordinators, uint16_t actor);

@@ -288,7 +288,7 @@ void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t
     uint64_t wait_ms = longest_wait_ms(durable, row->lag_ms, ready_ms);
     bool is_behind = wait_ms > FOLLOWER_BEHIND_MS && wait_ms > note.behind_ms &&
                      !worker_keeps_up_with_rate(durable);
-    // An old coordinator takes no reports, so a stand-in's notes may have been wrong for long.
+    // The reports go to the coordinator, so a stand-in's notes may have been wrong for long.
     if (is_stand_in) {
         follower_row_judge(row, FOLLOWER_UNHEARD, (struct bytes){0}, is_behind);
         return;

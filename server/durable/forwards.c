@@ -116,10 +116,6 @@ static void fill_attach(struct attachment *attachment, struct request *request)
     attach->credit_bytes = attachment->recipient.credit > 0 ? (uint64_t)attachment->recipient.credit
                                                             : 1; // 0 is the default
     attach->create = attach->create && !attachment->has_begun && !is_known;
-    // The version gate has refused a creation with a backoff, unless this member was away.
-    if (!(attachment->peer->abilities & PEER_KNOWS_TUNING)) {
-        attach->definition.backoff = (struct retry_backoff){0};
-    }
     attachment->is_attach_sent = true;
     attachment->credit_due = 0;
 }

@@ -641,15 +641,15 @@ static bool is_answered(struct groups *groups, enum subscription_event_kind kind
                         groups_done *done, void *context)
 {
     bool is_new = kind == SUBSCRIPTION_CREATED;
-    const char *refusal = groups_refuse_creation(groups, durable_find(groups, name));
     struct reason reason;
     if (is_new && groups_has(groups, name)) {
         done(context, 0, TEXT_SUBSCRIPTION_EXISTS);
     } else if (!is_new && !groups_has(groups, name)) {
         explain_missing(name, &reason);
         done(context, ERR_NOT_FOUND, reason.text);
-    } else if (refusal) {
-        done(context, ERR_LIMIT, refusal);
+    } else if (!groups_has_room(groups, durable_find(groups, name))) {
+        done(context, ERR_LIMIT,
+             "the cluster has reached its maximum number of subscriptions: delete one first");
     } else {
         return false;
     }

@@ -4,13 +4,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/format.h"
 #include "server/durable/groups_state.h"
-
-static bool has_compact_format(const struct groups *groups)
-{
-    return atomic_load(&groups->service->node->view.format) >= FORMAT_COMPACT;
-}
 
 bool groups_has_room(const struct groups *groups, const struct durable *durable)
 {
@@ -23,19 +17,6 @@ bool groups_has_room(const struct groups *groups, const struct durable *durable)
 bool groups_has_room_to_replay(const struct groups *groups)
 {
     return groups->durables_count - groups->deleted.count < 2 * SUBSCRIPTIONS_MAX;
-}
-
-const char *groups_refuse_creation(const struct groups *groups, const struct durable *durable)
-{
-    if (!groups_has_room(groups, durable)) {
-        return "the cluster has reached its maximum number of subscriptions: delete one first";
-    }
-    // A member with version 0.3.0 would ignore further names.
-    if (!durable && !has_compact_format(groups) && groups->durables_count >= SUBSCRIPTIONS_MAX) {
-        return "the cluster has reached its maximum number of subscription names, deleted ones "
-               "included: run weir cluster upgrade, or reuse one of them";
-    }
-    return NULL;
 }
 
 void durable_note_deletion(struct durable *durable)
@@ -115,9 +96,7 @@ static void forget_durable(struct durable *durable)
 void groups_forget_deleted(struct groups *groups)
 {
     struct deleted_names *deleted = &groups->deleted;
-    bool needs_all_names =
-        !has_compact_format(groups) && groups->durables_count <= SUBSCRIPTIONS_MAX;
-    if (deleted->serial - deleted->pass_serial < DELETED_NAMES_KEPT || needs_all_names) {
+    if (deleted->serial - deleted->pass_serial < DELETED_NAMES_KEPT) {
         return;
     }
     deleted->pass_serial = deleted->serial;

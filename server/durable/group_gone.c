@@ -27,7 +27,7 @@ const struct gone_notice *groups_last_notice(struct groups *groups, struct bytes
     return durable ? &durable->gone.notice : NULL;
 }
 
-// A generation that starts at the beginning needs no notice of earlier removals. Version 1.0.0 does
+// A generation that starts at the beginning needs no notice of earlier removals. Old events do
 // not record those, so they are known only while its event arrives, and not after a restart.
 void durable_reset_gone(struct durable *durable)
 {

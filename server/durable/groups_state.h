@@ -381,8 +381,6 @@ void durable_pin_key(struct durable *durable);
 bool groups_has_room(const struct groups *groups, const struct durable *durable);
 // Whether a refold may add another name.
 bool groups_has_room_to_replay(const struct groups *groups);
-// Returns why a client cannot create a subscription of that name, or NULL.
-const char *groups_refuse_creation(const struct groups *groups, const struct durable *durable);
 
 // Call the first after the fold was replaced, and the second after it has taken an event.
 void durable_note_deletion(struct durable *durable);

@@ -185,12 +185,6 @@ static void mark_ready(struct lease_call *call, enum call_place place)
 
 static void call_forward(struct lease_call *call, struct peer_forwards *peer)
 {
-    if (request_is_about_follower(request_of(call)) && !(peer->abilities & PEER_KNOWS_FOLLOWERS)) {
-        call_fail(call, WIRE_UNSUPPORTED,
-                  "the node that coordinates this subscription is too old for reports: upgrade all "
-                  "nodes");
-        return;
-    }
     buffer_clear(&call->cursor);
     int err = has_need(call) ? version_vector_encode(&call->job.need, &call->cursor) : 0;
     if (err == 0) {
@@ -698,22 +692,13 @@ static int copy_row(struct call *call, const struct attachments *attachments, st
     return subscription_row_append(&call->rows, &row);
 }
 
-// A coordinator counts the lag in its own log, so the count is in doubt if that node is behind.
 static int copy_shown(const struct peer_forwards *peer, struct call *call,
                       const struct reply *reply)
 {
-    const struct attachments *attachments = peer->attachments;
-    struct bytes rest = reply->subscriptions.rows;
-    struct subscription_row row;
-    if (copy_row(call, attachments, rest) ||
+    if (copy_row(call, peer->attachments, reply->subscriptions.rows) ||
         buffer_append(&call->details, reply->subscriptions.consumers) ||
         kept_notice_set(&call->letter.gone, &reply->subscriptions.gone)) {
         return ERR_MEMORY;
-    }
-    if (!request_is_about_follower(&call->request) &&
-        coordinators_is_behind(&attachments->coordinators, peer->id, attachments->service->now) &&
-        rest.length > 0 && subscription_row_next(&rest, &row) == 0) {
-        subscription_row_set_lag(&call->rows, row.lag_events, false);
     }
     return 0;
 }
@@ -742,10 +727,6 @@ static void copy_error(struct call *call, const struct reply *reply)
 {
     struct bytes text = reply->error.text;
     struct reason reason;
-    if (reply->error.code == WIRE_UNSUPPORTED) {
-        text = bytes_of_text(
-            "the node that coordinates this subscription is too old for leases: upgrade all nodes");
-    }
     reason_set(&reason, 0, "%.*s",
                text.length < REASON_LENGTH_MAX ? (int)text.length : REASON_LENGTH_MAX,
                text.length > 0 ? (const char *)text.data : "");

@@ -19,12 +19,11 @@ void peer_forwards_init(struct peer_forwards *peer, struct attachments *attachme
     list_append(&attachments->peers, &peer->link);
 }
 
-void peer_forwards_linked(struct peer_forwards *peer, uint16_t actor, uint32_t abilities)
+void peer_forwards_linked(struct peer_forwards *peer, uint16_t actor)
 {
     assert(peer->state == FORWARDS_GREETING);
     peer->state = FORWARDS_LINKED;
     peer->actor = actor;
-    peer->abilities = abilities;
 }
 
 void peer_forwards_deinit(struct peer_forwards *peer)

@@ -30,8 +30,7 @@ struct peer_forwards {
     struct list_node link; // in the list of the attachments
     struct attachments *attachments;
     link_id id;
-    uint16_t actor;     // of the other side, once it is linked
-    uint32_t abilities; // likewise
+    uint16_t actor; // of the other side, once it is linked
     enum forwards_state state;
     bool is_stop_planned;         // the link has ended because either node stops
     struct list_node *ready_link; // the peer's, for service->peers_ready; NULL: no connection
@@ -60,7 +59,7 @@ struct peer_forwards {
 void peer_forwards_init(struct peer_forwards *peer, struct attachments *attachments, link_id id,
                         struct list_node *ready_link);
 // The other side has proved itself.
-void peer_forwards_linked(struct peer_forwards *peer, uint16_t actor, uint32_t abilities);
+void peer_forwards_linked(struct peer_forwards *peer, uint16_t actor);
 // The link has ended; its consumers move in the next attachments_turn. May be called repeatedly.
 void peer_forwards_ended(struct peer_forwards *peer, bool is_stop_planned);
 // After the end: the connection is gone, so `ready_link` is no longer used.

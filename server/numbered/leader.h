@@ -84,7 +84,6 @@ struct leader_env {
     // The counters of that series lie above the result, which may be 0. It is COUNTER_MAX if the
     // actor is a node.
     uint64_t (*series_start)(void *context, uint16_t series);
-    uint32_t (*format)(void *context); // of the cluster
     // As store_probe_keys.
     void (*probe_keys)(void *context, uint64_t ordinal, struct key_probe *probes, uint32_t count);
     uint64_t (*holes_serial)(void *context, struct bytes name); // see store_holes_serial

@@ -29,15 +29,6 @@ static void note_change(struct leader *leader, struct cached_row *row)
     }
 }
 
-// Before FORMAT_COMPACT, one trim must hold all gaps.
-static bool has_room_for(const struct leader *leader, const struct trimmed *trimmed,
-                         uint64_t number)
-{
-    return leader->stores_gaps || gaps_count(&trimmed->gaps) < TRIMMED_GAPS_MAX ||
-           number == trimmed->floor + 1 || gaps_find(&trimmed->gaps, number - 1) ||
-           gaps_find(&trimmed->gaps, number + 1);
-}
-
 static void apply_delete(struct leader *leader, struct leader_step *step)
 {
     struct trimming *trimming = step->row->trimming;
@@ -45,10 +36,6 @@ static void apply_delete(struct leader *leader, struct leader_step *step)
     const struct event_number number = {step->step.number, step->step.time_ms};
     if (step->answers.gap.first == 0 || number.number <= trimmed->floor ||
         gaps_find(&trimmed->gaps, number.number)) {
-        return;
-    }
-    if (!has_room_for(leader, trimmed, number.number)) {
-        step->result.outcome = STEP_TOO_MANY_GAPS;
         return;
     }
     trimming_delete(trimming, number, step->answers.gap);

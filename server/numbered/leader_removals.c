@@ -111,8 +111,7 @@ static int store_gaps(struct leader *leader, struct cached_row *row,
 static int add_trim(struct leader *leader, struct cached_row *row, struct removal_scratch *scratch)
 {
     struct trimmed *trimmed = &row->trimming->trimmed;
-    int err =
-        leader->stores_gaps && row->trimming->has_deletes ? store_gaps(leader, row, scratch) : 0;
+    int err = row->trimming->has_deletes ? store_gaps(leader, row, scratch) : 0;
     if (err) {
         return err;
     }

@@ -35,7 +35,6 @@ static void begin_slot(struct leader *leader)
         .prev_hash = series->hash,
         .timestamp_ms = env->slot_time_ms(env->context),
     };
-    leader->stores_gaps = env->format(env->context) >= FORMAT_COMPACT;
     slot_begin(&leader->slot, &place, env->compress_state(env->context));
 }
 

@@ -123,7 +123,6 @@ struct leader {
 
     struct slot_builder slot;
     struct cached_row *changed; // the first of the rows that are owed a removal in this slot
-    bool stores_gaps;           // the cluster had FORMAT_COMPACT when this slot began
     uint64_t stored_events;     // in this term
     uint64_t confirmed_events;  // of those
 
@@ -238,7 +237,6 @@ struct steps_plan {
     uint32_t changes;          // namespaces that it trims, and its CANCEL or FIRED records
     uint32_t new_gaps;         // that its deletes may leave, apart from one for each namespace
     uint32_t stored_gaps;      // at most so many more gaps get a removal of their own
-    bool stores_gaps;          // as the leader's
     struct slot_room removals; // the additional room that the slot owes; `events` are trims
     struct runs_fetch *fetch;  // collects the questions
     const struct leader_env *env;

@@ -487,7 +487,7 @@ static void plan_removal(struct steps_plan *plan, const struct leader_step *last
         plan->removals.bytes += REMOVAL_SPARE_BYTES + last->step.name.length;
     }
     plan->removals.bytes += gaps * (GAP_LENGTH + DONE_RANGE_LENGTH);
-    if (plan->stores_gaps && last->deletes > 0) {
+    if (last->deletes > 0) {
         size_t stored = last->deletes + (trimming->has_deletes ? 0 : recent);
         plan->new_gaps += last->deletes - 1;
         plan->stored_gaps += (uint32_t)stored;
@@ -557,7 +557,6 @@ bool leader_steps_plan(struct leader *leader, struct leader_request *request,
 {
     assert(!leader->is_fetching);
     *plan = (struct steps_plan){.next_id = slot_next_id(&leader->slot),
-                                .stores_gaps = leader->stores_gaps,
                                 .fetch = &leader->fetch,
                                 .env = &leader->config.env};
     leader->fetch.serial++;

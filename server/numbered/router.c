@@ -441,7 +441,6 @@ void router_hand_over(struct router *router, const struct router_view *view)
         prefetch_ahead(node, node->next, sizeof *request);
         if (router_fail_if_broken(router, request) ||
             is_held_back(request, link, view->series->ballot) ||
-            router_refuse_if_leader_is_old(router, request, view) ||
             router_gate_stops(router, request, &view->backlog, link->bytes == 0)) {
             continue;
         }

@@ -35,7 +35,6 @@ struct router_backlog {
 struct router_view {
     const struct series_status *series;
     struct router_link *link;     // FOLLOWING: the link to the leader; NULL if it has ended
-    bool lacks_transactions;      // the leader at that link is too old for them
     const struct reason *why_not; // the reason if there is no leader
     struct router_backlog backlog;
 };

@@ -186,15 +186,6 @@ enum trims_wait router_await_trims(struct router *router, struct numbered_reques
     return TRIMS_WAIT_FIRST;
 }
 
-// Native clients up to 0.3.0 give up after WIRE_DISK_FULL, but try another node after
-// WIRE_NO_LEADER. Only later ones announce FEATURE_ACCOUNTED.
-static enum wire_error full_error(const struct numbered_request *request)
-{
-    bool is_older = numbered_request_stops_others(request) &&
-                    !(request->queued.session->features & FEATURE_ACCOUNTED);
-    return is_older ? WIRE_NO_LEADER : WIRE_DISK_FULL;
-}
-
 int router_find_refusal(const struct router *router, struct reason *cause_out)
 {
     struct reason why;
@@ -217,25 +208,9 @@ void router_refuse_if_full(struct router *router)
         struct numbered_request *request = numbered_request_of(link);
         if (!request->is_barrier) {
             router_fail_because(router, request,
-                                refusal == ERR_FULL ? full_error(request) : WIRE_NO_LEADER,
-                                cause.text);
+                                refusal == ERR_FULL ? WIRE_DISK_FULL : WIRE_NO_LEADER, cause.text);
         }
     }
-}
-
-bool router_refuse_if_leader_is_old(struct router *router, struct numbered_request *request,
-                                    const struct router_view *view)
-{
-    if (!view->lacks_transactions || !steps_are_transaction(request->steps)) {
-        return false;
-    }
-    struct reason cause;
-    reason_set(&cause, 0,
-               "the leader, node %u, is too old for transactions; upgrade all voters, which `weir "
-               "cluster status` lists with their versions",
-               view->series->leader);
-    router_fail_because(router, request, WIRE_NEEDS_UPGRADE, cause.text);
-    return true;
 }
 
 uint64_t router_highest_counter(const struct service *service)

@@ -81,10 +81,6 @@ int router_find_refusal(const struct router *router, struct reason *cause_out);
 // A follower that cannot store would never hold the head, so it fails the waiting produces.
 void router_refuse_if_full(struct router *router);
 
-// Fails a transaction if the leader would end its link for it, and returns whether it did.
-bool router_refuse_if_leader_is_old(struct router *router, struct numbered_request *request,
-                                    const struct router_view *view);
-
 // The highest counter in this node's log, or of a skipped cause. It covers `after`, the parents and
 // the connection's earlier plain produces, which the session's loop saw before it sent the request.
 uint64_t router_highest_counter(const struct service *service);

@@ -104,8 +104,7 @@ static void answer_change(struct policy_request *request)
         bool has_more = retention_next_unreached(request->retention, &change, &next);
         reason_set(&request->call->letter.reason, 0,
                    "the change has not reached actor %u%s yet. A member follows its old policies "
-                   "until it is linked again; if it runs 1.0.0 or older and its disk is full, run "
-                   "this command there too",
+                   "until it is linked again",
                    actor, has_more ? " and other members" : "");
     }
     remark_obstacle(request->retention, request->call);
@@ -291,12 +290,6 @@ static enum wire_error check_policy(const struct retention *retention,
     if (asked->which == RETENTION_SET && !policy_has_limit(policy)) {
         reason_set(why_not, 0, "a policy needs a limit: age, events, bytes, last or done-by");
         return WIRE_INVALID_ARGUMENT;
-    }
-    // An older member would ignore that limit, and take a policy without another for a deletion.
-    if (policy->done_by.length > 0 &&
-        atomic_load(&retention->service->node->view.format) < FORMAT_COMPACT) {
-        reason_set(why_not, 0, "done-by needs format 3: run `weir cluster upgrade`");
-        return WIRE_NEEDS_UPGRADE;
     }
     if (!exists && retention->policies.count >= POLICIES_MAX) {
         reason_set(why_not, 0,

@@ -42,8 +42,7 @@ int timers_removal_prepare(struct timers_removal *timers, const struct retention
         copy_series(&timers->behind_seals.position, &behind_seals->position)) {
         return ERR_MEMORY;
     }
-    bool may_lack_timers = atomic_load(&service->node->view.format) >= FORMAT_TIMERS &&
-                           !version_vector_includes(store_port_vector(service->port),
+    bool may_lack_timers = !version_vector_includes(store_port_vector(service->port),
                                                     &timers->removal.position.vector);
     if (!may_lack_timers && !store_has_timers(service->node->store)) {
         return 0;

@@ -24,12 +24,6 @@ enum wire_error retention_check_node(const struct retention *retention, struct r
         cluster_why_not(node, why_not);
         return WIRE_NOT_MEMBER;
     }
-    if (atomic_load(&node->view.format) < FORMAT_NUMBERED) {
-        reason_set(why_not, 0,
-                   "nothing was removed: retention and removal need format 2; run `weir cluster "
-                   "upgrade`");
-        return WIRE_NEEDS_UPGRADE;
-    }
     return 0;
 }
 

@@ -126,8 +126,7 @@ void superseded_turn(struct retention *retention)
         return;
     }
     superseded->next_look = instant_add(service->now, duration_ms(LOOK_MS));
-    if (atomic_load(&service->node->view.format) < FORMAT_COMPACT ||
-        retention_check_removal(retention, &ignored)) {
+    if (retention_check_removal(retention, &ignored)) {
         version_vector_clear(&superseded->candidate);
         return;
     }

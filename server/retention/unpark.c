@@ -484,13 +484,6 @@ static enum wire_error check_request(const struct retention *retention,
         reason_set(why_not, 0, "name at most %d ids in one request", PARKED_IDS_MAX);
         return WIRE_INVALID_ARGUMENT;
     }
-    if (!retention->is_over && atomic_load(&retention->service->node->view.may_produce) &&
-        atomic_load(&retention->service->node->view.format) < FORMAT_COMPACT) {
-        reason_set(why_not, 0,
-                   "nothing was changed: retry and discard need format 3. Upgrade every member and "
-                   "run `weir cluster upgrade`; until then, use `weir subscriptions replay`");
-        return WIRE_NEEDS_UPGRADE;
-    }
     if (retention->unparks_count == UNPARKS_MAX) {
         reason_set(why_not, 0,
                    "too many retries and discards are under way at this node: try again");

@@ -6,7 +6,6 @@
 
 #include "proto/base/err.h"
 #include "proto/base/limits.h"
-#include "proto/model/format.h"
 
 struct node;
 
@@ -22,8 +21,6 @@ struct cluster_view {
     atomic_bool is_far_behind;   // it has a backlog to fetch, and a majority is ready without it
     atomic_bool is_stuck;        // its disk is full, and it has lacked events of others for a while
     atomic_bool is_retired;      // this node knows that it is retired, so it gets no new events
-    atomic_bool compress;        // every member reads LZ4
-    atomic_bool reads_accounted; // every member reads HTTP cursors with accounted removals
     atomic_uint minority;        // the members that it reaches, unless they are a majority; or 0
     atomic_bool has_majority;    // see replica_series_has_majority
     // As in struct known_seals. The driver writes these four in this order, after the store has
@@ -36,7 +33,6 @@ struct cluster_view {
     atomic_uint_fast64_t held_by[REPLICAS_MAX + 1]; // [n]: own counter that n nodes hold, from 1 on
     atomic_uint held_actor;                         // whose counters those are; set before them
     atomic_uint members;                            // not retired, this one included
-    atomic_uint format; // of the cluster (format.h); it rises only after it is durable here
 
     // A stopping node sets `must_resign`, wakes the first loop, and waits until `is_leader` and
     // `is_coordinator` are false.

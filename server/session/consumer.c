@@ -391,13 +391,6 @@ static void attach_resolved(struct waiter *waiter, int result)
 
 void consumer_attach(struct session *session, const struct request *request)
 {
-    if (request->attach.start.kind == START_AT_NUMBER &&
-        atomic_load(&session->service->node->view.format) < FORMAT_NUMBERED) {
-        // The coordinator may be too old to decode this start.
-        session_answer_error(session, request->id, WIRE_NEEDS_UPGRADE,
-                             "this cluster has no numbered events yet: run `weir cluster upgrade'");
-        return;
-    }
     if (subscription_limit_refuses(session, request)) {
         return;
     }
@@ -446,13 +439,6 @@ void consumer_ack(struct session *session, const struct request *request)
             session, request->id, WIRE_NOT_IN_FLIGHT,
             "this connection has no consumer %llu: it has ended, or never attached",
             (unsigned long long)id);
-        return;
-    }
-    if (request->kind == REQUEST_NACK && request->nack.parks &&
-        atomic_load(&session->service->node->view.format) < FORMAT_TIMERS) {
-        session_answer_error(session, request->id, WIRE_NEEDS_UPGRADE,
-                             "parking at once needs format 4; upgrade all members, and run `weir "
-                             "cluster upgrade`");
         return;
     }
     struct call *call = call_from(request);

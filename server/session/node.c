@@ -49,7 +49,6 @@ int node_new(const struct node_config *config, struct node **node_out)
     reported_end_init(&node->reported_end);
     atomic_init(&node->view.may_produce, true);
     atomic_init(&node->view.refusal_summary, "does not accept new events");
-    atomic_init(&node->view.compress, config->compress);
     atomic_init(&node->view.frontier, COUNTER_MAX);
     atomic_init(&node->view.members, 1);
     *node_out = node;
@@ -89,8 +88,6 @@ int node_become(struct node *node, const struct identity *identity)
     fresh->previous = atomic_load(&node->identity);
     fresh->formers = fresh->previous ? fresh->previous->formers : (struct former_clusters){0};
     atomic_store_explicit(&node->identity, fresh, memory_order_release);
-    atomic_store(&node->view.format, identity_format(identity));
-    store_set_format(node->store, identity_format(identity));
     return 0;
 }
 

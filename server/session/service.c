@@ -113,12 +113,6 @@ bool service_can_ask_majority(const struct service *service)
     return service_has_other_members(service) && atomic_load(&service->node->view.has_majority);
 }
 
-bool service_members_read_accounted(const struct service *service)
-{
-    const struct cluster_view *view = &service->node->view;
-    return !atomic_load(&view->has_cluster) || atomic_load(&view->reads_accounted);
-}
-
 void service_describe(struct service *service, struct reply *hello_out)
 {
     const struct identity *identity = node_identity(service->node);

@@ -76,9 +76,6 @@ void service_describe(struct service *service, struct reply *hello_out);
 // Returns false if the node has no cluster yet, or no events, so that it may join another cluster.
 bool service_lasting_cluster(struct service *service, struct uuid *cluster_out);
 
-// Whether every member of the cluster reads HTTP cursors with accounted removals.
-bool service_members_read_accounted(const struct service *service);
-
 bool service_has_other_members(const struct service *service);
 
 // Whether other members may have acknowledged numbered events, and a barrier can find that out,

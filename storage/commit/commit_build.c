@@ -205,8 +205,7 @@ int builder_close_chunk(struct builder *builder, uint32_t open)
     header.open = open;
     struct buffer out = builder_view(builder, need);
     void *state = builder->store->commit->compress_state;
-    bool may_compress = chunk_is_worth_compressing(builder->body) &&
-                        !atomic_load(&builder->store->may_not_compress);
+    bool may_compress = chunk_is_worth_compressing(builder->body);
     result = chunk_append(&out, &header, builder->body, may_compress ? state : NULL);
     if (result != 0) {
         return result;
@@ -465,8 +464,7 @@ static int chunks_follow(struct store *store, const struct append *append, size_
             return result;
         }
     }
-    bool is_whole = follow.header.open == 0 || append->is_half || IS_PLANTED(PLANTED_HALF_PRODUCE);
-    if (follow.count == 0 || !is_whole) {
+    if (follow.count == 0) {
         return ERR_INVALID;
     }
     *skip_out = follow.skip;

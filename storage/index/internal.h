@@ -52,8 +52,7 @@ int index_state_copy(struct index_state *to, const struct index_state *from) MUS
 int index_state_encode(const struct index_state *state, struct buffer *out) MUST_CHECK;
 // ERR_CORRUPT, ERR_VERSION, ERR_MEMORY; *state is zeroed or a former state.
 int index_state_decode(struct bytes bytes, struct index_state *state) MUST_CHECK;
-// Whether an encoded state is of 0.3.0, which must not read the index once this version has
-// written.
+// Whether an encoded state is of an index with single rows, which is relabelled before a write.
 bool index_state_is_older(struct bytes bytes);
 int index_state_add_sheet(struct index_state *state, const struct sheet_bounds *bounds) MUST_CHECK;
 

@@ -8,7 +8,7 @@
 //        (counter 8, actor 2), inverted
 // Inverting puts the newest row first, where one forward seek finds it.
 //
-// An index that 0.3.0 began also has single rows, which are still read:
+// An old index also has single rows, which are still read:
 //   'n'  a run: its last number (8), inverted
 //   'k'  a request: the hash of its key
 //

@@ -43,7 +43,6 @@ void sweep_close(struct store *store)
     free(sweep);
 }
 
-// A log without removals stays as older versions can read it.
 static bool may_sweep(struct store *store)
 {
     if (!store_has_removals(store) || store->config.is_read_only) {

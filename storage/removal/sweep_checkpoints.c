@@ -211,7 +211,7 @@ static bool move_removals(struct sweep *sweep, const struct chunk_header *header
                           const struct event *events)
 {
     struct sweep_edit *edit = &sweep->edit;
-    if (!sweep->checkpoints.moves_removals || chunk_system_events(header) == 0) {
+    if (chunk_system_events(header) == 0) {
         return false;
     }
     for (unsigned i = 0; i < header->count; i++) {
@@ -361,13 +361,11 @@ int sweep_step_checkpoints(struct store *store)
     struct sweep_checkpoints *pass = &store->sweep->checkpoints;
     if (event_id_is_none(pass->before)) {
         uint64_t stored = atomic_load(&store->sweep->system_chunks);
-        bool may_move = atomic_load(&store->sweep->format) >= FORMAT_COMPACT;
         bool is_repeated = !pass->knows_members && knows_members(store->sweep);
-        if (stored < pass->next_at && !is_repeated && may_move == pass->moves_removals) {
+        if (stored < pass->next_at && !is_repeated) {
             return SWEEP_IDLE;
         }
         pass->knows_members |= is_repeated;
-        pass->moves_removals = may_move;
         pass->before = (struct event_id){.counter = COUNTER_MAX, .actor = UINT16_MAX};
         pass->chunks_kept = 0;
         pass->next_at = stored;

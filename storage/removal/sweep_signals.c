@@ -53,11 +53,6 @@ void store_sweep_progress(struct store *store, struct sweep_progress *progress_o
     pthread_mutex_unlock(&sweep->lock);
 }
 
-void store_set_format(struct store *store, uint32_t format)
-{
-    atomic_store(&store->sweep->format, format);
-}
-
 uint64_t store_table_bytes(struct store *store)
 {
     return disk_table_bytes(store->log);

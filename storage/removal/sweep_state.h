@@ -204,7 +204,6 @@ struct sweep_checkpoints {
     bool knows_members;         // a pass has begun with `held_by_all`
     uint64_t chunks_kept;       // chunks without a superseded checkpoint
     uint64_t next_at;           // the next pass begins when sweep.system_chunks reaches it
-    bool moves_removals;        // this pass or the last one; see removal_chunks.c
     uint64_t chunks_moved;      // since the start
     uint64_t removals_dropped;  // as superseded, since the start
 };
@@ -278,7 +277,6 @@ struct sweep {
     atomic_uint_fast64_t hurry_bytes;   // see store_hurry_compaction
     atomic_uint_fast64_t compactions;
     atomic_bool is_failing;
-    atomic_uint format;          // of the cluster
     atomic_size_t removals_idle; // pending, but only because chunks have not arrived
 
     // The sweep's thread changes the ledger under the lock, and may read it without.

@@ -294,7 +294,7 @@ unit_tests += {
   },
   'server/cluster': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['access_members', 'backlog_watch', 'cluster'],
+    'names': ['access_members', 'backlog_watch', 'cluster', 'format_gate'],
     'sources': files('server/cluster_fixture.c'),
   },
   'server/retention': {

@@ -1,6 +1,3 @@
-// The request's header begins with "If-", because versions up to 1.0.0 refuse such a header that
-// they do not know, instead of ignoring it.
-
 #include "server/frontend/http/cluster_header.h"
 
 #include "proto/model/uuid.h"

@@ -227,9 +227,8 @@ void http_conditions_answer_error(struct http *http, const struct http_condition
                                   enum wire_error code, struct bytes text)
 {
     char detail[ERROR_TEXT_BYTES];
-    bool can_be_plain =
-        conditions->asked.expect == EXPECT_NO_NUMBER &&
-        (code == WIRE_NEEDS_UPGRADE || code == WIRE_INVALID_ARGUMENT || code == WIRE_TOO_LARGE);
+    bool can_be_plain = conditions->asked.expect == EXPECT_NO_NUMBER &&
+                        (code == WIRE_INVALID_ARGUMENT || code == WIRE_TOO_LARGE);
     message_format(detail, sizeof detail, "%.*s%s", (int)text.length, (const char *)text.data,
                    can_be_plain ? TEXT_ONCE_NO : "");
     if (code == WIRE_REFUSED) { // by a read-only node, or a namespace of plain events

@@ -14,11 +14,6 @@ uint32_t http_cursor_mark(const struct http *http)
     return cursor_mark_of(node.hello.cluster);
 }
 
-bool http_cursor_may_account(const struct http *http)
-{
-    return service_members_read_accounted(http->config.service);
-}
-
 int http_cursor_append(const struct http *http, struct bytes encoded, struct buffer *out)
 {
     return http_cursor_append_accounted(http, encoded, (struct bytes){0}, out);

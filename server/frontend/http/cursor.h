@@ -16,9 +16,6 @@ int http_cursor_append(const struct http *http, struct bytes encoded,
 int http_cursor_append_accounted(const struct http *http, struct bytes encoded,
                                  struct bytes accounted, struct buffer *out) MUST_CHECK;
 
-// Whether all members of the cluster read cursors with accounted removals.
-bool http_cursor_may_account(const struct http *http);
-
 // Writes the keys of a notice about removed events, without braces.
 void http_notice_write(uint32_t mark, const struct gone_notice *notice, struct json_writer *to);
 

@@ -167,7 +167,7 @@ static int take_position(struct http *http, const struct reply *reply)
         return err;
     }
     buffer_clear(&stream->accounted);
-    return http_cursor_may_account(http) ? buffer_append(&stream->accounted, reply->accounted) : 0;
+    return buffer_append(&stream->accounted, reply->accounted);
 }
 
 static void put_cursor(struct http_stream *stream, struct json_writer *to)
@@ -451,7 +451,7 @@ static void answer_gone(struct http *http, const struct reply *error)
     struct json_writer to = {.out = &member};
     struct http_problem problem = http_problem_of(WIRE_GONE);
     put_missing_keys(http->kept, &to);
-    struct bytes accounted = http_cursor_may_account(http) ? error->accounted : (struct bytes){0};
+    struct bytes accounted = error->accounted;
     struct bytes cursor = accounted.length > 0 ? error->error.resume_cursor : error->cursor;
     if (cursor.length > 0) {
         json_write(&to, ",\"cursor\":\"");

@@ -48,22 +48,10 @@ int write_batch_submit(const struct write_batch *batch, struct resp_call *call, 
 
 bool write_step_error(struct resp_reply *reply, enum step_outcome outcome)
 {
-    static const char TOO_MANY_GAPS[] =
-        "ERR some entries were not deleted, because the stream has too many gaps: run "
-        "`weir cluster upgrade`, which lifts this limit";
-    switch (outcome) {
-    case STEP_PLAIN_ONLY:
+    if (outcome == STEP_PLAIN_ONLY) {
         resp_write_error(reply, bytes_of_text(TEXT_PLAIN_ONLY));
-        return true;
-    case STEP_TOO_MANY_GAPS:
-        resp_write_error(reply, bytes_of_text(TOO_MANY_GAPS));
-        return true;
-    case STEP_DONE:
-    case STEP_SKIPPED:
-    case STEP_CONFLICT: // only of parts
-        break;
     }
-    return false;
+    return outcome == STEP_PLAIN_ONLY;
 }
 
 static int close_without_reply(struct resp_call *call)

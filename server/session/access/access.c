@@ -31,13 +31,6 @@ static const struct denial NEEDS_TOKEN = {
     "administrator for one (weir access add). On its machine, root and the node's user need none "
     "with --socket DATA_DIR/socket",
     DETAIL_NEEDS_TOKEN};
-// For a client without FEATURE_EXTEND, which came in the same version as tokens.
-static const struct denial NEEDS_TOKEN_AND_UPGRADE = {
-    WIRE_DENIED,
-    "this node needs a token: set WEIR_TOKEN to yours (not in weir 0.1.0: upgrade it), or ask an "
-    "administrator for one (weir access add). On its machine, root and the node's user need none "
-    "with --socket DATA_DIR/socket",
-    DETAIL_NEEDS_TOKEN};
 static const struct denial UNKNOWN_TOKEN = {
     WIRE_DENIED,
     "this token is not valid here: it was removed, has expired or is of another cluster; ask an "
@@ -185,8 +178,7 @@ static void judge(struct session *session)
     } else if (session->has_token) {
         session->denied = access && access->may_lack_tokens ? &ACCESS_CLOSED : &UNKNOWN_TOKEN;
     } else if (!service_is_open(session->service)) {
-        bool is_old = !(session->features & FEATURE_EXTEND);
-        session->denied = is_old ? &NEEDS_TOKEN_AND_UPGRADE : &NEEDS_TOKEN;
+        session->denied = &NEEDS_TOKEN;
     }
     if (session->denied) {
         session->rights = &NO_RIGHTS;

@@ -25,7 +25,7 @@ enum { REQUEST_OVERHEAD_BYTES = 1024 };
 // --- Submitting --------------------------------------------------------------------------------
 
 // Whether this node can take the request to a leader. If not, the request is answered.
-static bool has_numbered_format(struct session *session, uint64_t id, bool is_barrier)
+static bool can_reach_leader(struct session *session, uint64_t id, bool is_barrier)
 {
     const struct cluster_view *view = &session->service->node->view;
     void (*refuse)(struct session *, uint64_t, enum wire_error, const char *, ...)
@@ -36,30 +36,7 @@ static bool has_numbered_format(struct session *session, uint64_t id, bool is_ba
                "another node, or restart it without --read-only");
         return false;
     }
-    if (atomic_load_explicit(&view->format, memory_order_relaxed) < FORMAT_NUMBERED) {
-        refuse(session, id, WIRE_NEEDS_UPGRADE, "%s need format 2; run `weir cluster upgrade`",
-               is_barrier ? "linearizable reads"
-                          : "nothing was stored: expected versions, keys and producers");
-        if (!is_barrier) {
-            produces_break_pipeline(session); // the upgrade may come before the next produce
-        }
-        return false;
-    }
     return true;
-}
-
-// As has_numbered_format, for the parts of a transaction.
-static bool has_format_for_parts(struct session *session, uint64_t id, struct bytes steps)
-{
-    const struct cluster_view *view = &session->service->node->view;
-    if (atomic_load_explicit(&view->format, memory_order_relaxed) >= FORMAT_TIMERS ||
-        !transaction_has_timers(steps)) {
-        return true;
-    }
-    session_refuse_produce(session, id, WIRE_NEEDS_UPGRADE,
-                           "nothing was stored: timers need format 4; run `weir cluster upgrade`");
-    produces_break_pipeline(session);
-    return false;
 }
 
 // Answers the request and returns NULL if there is no memory.
@@ -85,7 +62,7 @@ static void submit_barrier(struct session *session, uint64_t id)
                              "this token has no right to consume or produce: ask an administrator");
         return;
     }
-    if (!has_numbered_format(session, id, true)) {
+    if (!can_reach_leader(session, id, true)) {
         return;
     }
     struct numbered_request *request = request_new(session, id, NULL, 0);
@@ -125,19 +102,6 @@ static void copy_produce(struct numbered_request *request, const struct request_
     }
 }
 
-// Answers the request if it returns false. A member with format 1 asks for the upgrade also after
-// an earlier failure, because a new connection would not help. The format of a node that is still
-// joining means nothing.
-static bool accepts_produce(struct session *session, uint64_t id)
-{
-    const struct cluster_view *view = &session->service->node->view;
-    if (session->has_numbered_failed && atomic_load(&view->may_produce) &&
-        !has_numbered_format(session, id, false)) {
-        return false;
-    }
-    return produce_is_allowed_numbered(session, id) && has_numbered_format(session, id, false);
-}
-
 static void refuse_part(struct session *session, uint64_t id, enum wire_error error, uint32_t part,
                         const struct reason *reason)
 {
@@ -165,7 +129,7 @@ static struct slab_source *slabs_for(struct session *session,
 static void submit_produce(struct session *session, uint64_t id,
                            const struct request_numbered *numbered)
 {
-    if (!accepts_produce(session, id) || !has_format_for_parts(session, id, numbered->steps)) {
+    if (!produce_is_allowed_numbered(session, id) || !can_reach_leader(session, id, false)) {
         return;
     }
     const struct produce_input input = {

@@ -36,8 +36,7 @@ static_assert(offsetof(struct produce, queued) == 0, "the queue frees a produce 
 static size_t copy_runs(struct service *service, struct append_run *runs, uint32_t count,
                         const uint8_t *events, uint8_t *out)
 {
-    bool may_compress = service->compress_state &&
-                        atomic_load_explicit(&service->node->view.compress, memory_order_relaxed);
+    bool may_compress = service->compress_state && service->node->compress;
     size_t length = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct append_run *run = &runs[i];
@@ -289,12 +288,6 @@ void produce_submit(struct session *session, const struct request *request)
     if (error) {
         buffer_deinit(&record);
         session_refuse_produce(session, request->id, error, "%s", reason.text);
-        return;
-    }
-    if (draft.has_ttl && atomic_load(&service->node->view.format) < FORMAT_NUMBERED) {
-        session_refuse_produce(
-            session, request->id, WIRE_NEEDS_UPGRADE,
-            "nothing was stored: a time to live needs format 2; run `weir cluster upgrade`");
         return;
     }
     struct bytes events = draft.is_system ? buffer_bytes(&record) : input.events;

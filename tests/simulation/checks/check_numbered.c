@@ -438,9 +438,8 @@ void check_numbered_is_available(struct world *world)
 {
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
-        // check_availability and upgrade_check_done judge the others.
-        if (machine->is_up && atomic_load(&machine->node->view.may_produce) &&
-            identity_format(&machine->identity) >= FORMAT_NUMBERED) {
+        // check_availability judges the others.
+        if (machine->is_up && atomic_load(&machine->node->view.may_produce)) {
             check_numbered_is_available_at(machine, NUMBERED_AVAILABLE_MS, "after all was healed");
         }
     }

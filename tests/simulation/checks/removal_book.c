@@ -359,11 +359,6 @@ static void note_stored_gaps(const struct machine *writer, struct bytes trimmed)
     if (trimmed_is_stored_gap(trimmed)) {
         world_note(writer->world, RARE_GAP_STORED);
     }
-    if ((trimmed_is_stored_gap(trimmed) || trimmed_has_stored_gaps(trimmed)) &&
-        identity_format(&writer->identity) < FORMAT_COMPACT) {
-        world_violation(writer->world, "removed", "m%u stores a gap before the upgrade",
-                        writer->index);
-    }
 }
 
 static void take_removal(struct removal_book *book, const struct machine *writer,

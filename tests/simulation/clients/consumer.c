@@ -37,7 +37,6 @@ struct consumer {
     struct version_vector cursor;
     struct buffer accounted; // belongs to the cursor
     uint64_t dropped_seals;  // the newest seal of a cursor that it has reduced to its vector
-    bool has_met_old_http;   // a node gave it HTTP cursors in the form of version 0.3.0
     uint64_t received;
     struct instant naps_until;        // it reads nothing
     struct instant numbered_reply_at; // the earliest time for the next
@@ -73,16 +72,8 @@ static void take_start(struct consumer *consumer, struct bytes encoded)
     version_vector_deinit(&start);
 }
 
-static void note_http_form(struct consumer *consumer)
-{
-    const struct machine *machine = consumer->world->machines[consumer->machine];
-    consumer->has_met_old_http |=
-        consumer->http && machine->is_up && !service_members_read_accounted(machine->service);
-}
-
 static void keep_cursor(struct consumer *consumer)
 {
-    note_http_form(consumer);
     const struct version_vector *cursor = consumer->core && consumer->has_started
                                               ? core_cursor(consumer->core, consumer->subscription)
                                               : NULL;
@@ -114,7 +105,6 @@ static void start_over(struct consumer *consumer)
     version_vector_deinit(&consumer->cursor);
     buffer_clear(&consumer->accounted);
     consumer->dropped_seals = 0;
-    consumer->has_met_old_http = false;
     consumer->has_started = false;
 }
 
@@ -325,8 +315,7 @@ static struct bytes choose_accounted(struct consumer *consumer)
         consumer->dropped_seals = seals > consumer->dropped_seals ? seals : consumer->dropped_seals;
         seals = 0;
     }
-    consumer->stream.has_bare_cursor =
-        seals < consumer->dropped_seals || consumer->has_met_old_http;
+    consumer->stream.has_bare_cursor = seals < consumer->dropped_seals;
     return buffer_bytes(&consumer->accounted);
 }
 

@@ -40,7 +40,7 @@ static void append_hello(struct world *world, struct buffer *out)
     message.hello = (struct peer_hello){
         .version_min = 1,
         .version_max = 1,
-        .abilities = PEER_ABILITIES | PEER_READS_ALL_FORMATS,
+        .abilities = PEER_ABILITIES | PEER_READS_NEXT_FORMAT,
         .server_version = bytes_of_text("weir 0.0.0"),
         .cluster_name = bytes_of_text("foreign"),
         .actor = (uint16_t)random_below(&world->random, 5),

@@ -13,10 +13,7 @@ static void order_upgrade(struct happening *happening)
 
 uint32_t upgrade_first_format(const struct world *world)
 {
-    if (!world->options.upgrades) {
-        return FORMAT_NEWEST;
-    }
-    return world->options.seed % 2 == 0 ? FORMAT_FIRST : FORMAT_NUMBERED;
+    return world->options.upgrades ? FORMAT_RELEASED : FORMAT_NEWEST;
 }
 
 void upgrade_start(struct world *world)
@@ -67,10 +64,11 @@ void upgrade_check_chunk(const struct machine *machine, const struct history_chu
 
 void upgrade_check_done(struct world *world)
 {
+    uint32_t newest = world->options.upgrades ? FORMAT_NEXT : FORMAT_NEWEST;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
         uint32_t format = identity_format(&machine->identity);
-        if (machine->is_up && machine->identity.actor != 0 && format != FORMAT_NEWEST) {
+        if (machine->is_up && machine->identity.actor != 0 && format != newest) {
             world_violation(world, "format", "m%u still has format %u", i, format);
         }
     }

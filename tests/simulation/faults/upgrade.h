@@ -1,4 +1,5 @@
-// Some clusters begin with format 1 or 2 (options.upgrades) and are upgraded while faults go on.
+// Some clusters begin with FORMAT_RELEASED (options.upgrades), and get FORMAT_NEXT while faults go
+// on. So the gate is tested also while no feature needs that format.
 #pragma once
 
 #include "tests/simulation/checks/history.h"
@@ -6,8 +7,8 @@
 
 struct machine;
 
-// Plans the command for some time in the phase of faults.
 uint32_t upgrade_first_format(const struct world *world);
+// Plans the command for some time in the phase of faults.
 void upgrade_start(struct world *world);
 // Repeats it if it may have been lost with the only disk that had it.
 void upgrade_end(struct world *world);

@@ -22,7 +22,6 @@
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/checks/ledger.h"
 #include "tests/simulation/clients/redis_clients.h"
-#include "tests/simulation/faults/upgrade.h"
 #include "tests/simulation/harness/disk_copy.h"
 #include "tests/simulation/harness/memory.h"
 
@@ -437,7 +436,7 @@ static void open_cluster(struct machine *machine)
     struct cluster_config config = {
         .identity = machine->identity,
         .home = machine->identity.actor == 0 ? machine->home : (struct uuid){{0}},
-        .founds_format = upgrade_first_format(world),
+        .tests_upgrade = world->options.upgrades,
         .start_wait_ms = world->options.start_wait_ms,
         .peers = peers,
         .secret = world->options.has_secret ? bytes_of_text("a secret of the simulation")

@@ -168,7 +168,7 @@ struct options {
     bool leaves;
     bool ambushes;    // ambush.h
     bool access;      // tokens (tokens.h)
-    bool upgrades;    // the cluster begins with format 1 (upgrade.h)
+    bool upgrades;    // the cluster is upgraded (upgrade.h)
     bool forgets;     // events are removed (remover.h)
     bool policies;    // also by policies
     bool ttls;        // and by their time to live

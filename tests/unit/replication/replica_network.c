@@ -66,7 +66,7 @@ static void open_side(struct network *network, uint32_t c, int side)
     struct peer_hello hello = {
         .version_min = 1,
         .version_max = 1,
-        .abilities = (PEER_ABILITIES | other->further) & ~other->unread,
+        .abilities = PEER_ABILITIES,
         .server_version = bytes_of_text("weir test"),
         .cluster = other->cluster,
         .node = other->node,
@@ -414,7 +414,8 @@ static void look_up(struct network *network, int node, const struct replica_acti
         }
     }
     if (action->look_up.counter >= self->swept_first && action->look_up.counter < self->swept_end) {
-        event.found.counter = self->denies_swept ? 0 : action->look_up.counter;
+        event.found.counter = action->look_up.counter;
+        event.found.swept_first = self->swept_first;
         event.found.hash = (struct hash128){{0}};
     }
     struct event_id at = {.counter = action->look_up.counter, .actor = actor};
@@ -658,7 +659,6 @@ struct replica_config network_config(struct network *network, int i,
         .start_wait = duration_ms(5000),
         .peers = peers,
         .peers_count = count,
-        .abilities = PEER_ABILITIES & ~node->unread,
         .clock = node->clock,
         .clock_unheard = node->clock_unheard,
         .missing_removals = node->missing_removals,

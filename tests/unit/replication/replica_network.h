@@ -48,7 +48,6 @@ struct network_node {
     uint64_t swept_first;                   // look-ups from here
     uint64_t swept_end;                     // to before here find no hash
     uint64_t swept_chunks; // bit i: the chunk i of each strand is in an empty range
-    bool denies_swept;     // they find counter 0, as 0.3.0 does in a lost range
     bool is_frozen;        // takes nothing in, sends nothing
     bool cannot_dial;      // others can dial it
     int other;             // that answers at its address; 0: itself
@@ -57,8 +56,6 @@ struct network_node {
     uint32_t records_count;
     struct promise promise; // the last it made
     uint16_t wanted;        // the actor that it asks for
-    uint32_t unread;        // abilities that it lacks
-    uint32_t further;       // abilities beyond PEER_ABILITIES
     bool bootstrap;
     bool defers_raises;       // its clock stays until the test raises it
     bool has_produce;         // of a client's, on its way to the log when it is to become another

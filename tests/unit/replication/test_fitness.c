@@ -4,13 +4,6 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/series_fixture.h"
 
-static void open_among_new_nodes(void)
-{
-    fixture_open_without_series();
-    link_find(fixture.replica, 2)->abilities |= PEER_READS_ACCOUNTED;
-    link_find(fixture.replica, 3)->abilities |= PEER_READS_ACCOUNTED;
-}
-
 static enum fitness own_fitness(void)
 {
     return replica_fitness(fixture.replica, 0);
@@ -36,7 +29,7 @@ static void set_full(bool is_full)
 
 START_TEST(a_node_is_behind_while_it_lacks_what_two_others_have_held_for_long)
 {
-    open_among_new_nodes();
+    fixture_open_without_series();
     claim(2, 1000);
     fixture_run(8000);
     ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
@@ -56,7 +49,7 @@ END_TEST
 
 START_TEST(a_node_that_always_lacks_only_the_newest_events_is_fit)
 {
-    open_among_new_nodes();
+    fixture_open_without_series();
     for (uint64_t counter = 1000; counter < 1020; counter++) {
         claim(2, counter + 1);
         claim(3, counter + 1);
@@ -68,23 +61,21 @@ START_TEST(a_node_that_always_lacks_only_the_newest_events_is_fit)
 }
 END_TEST
 
-START_TEST(a_full_disk_counts_at_once_unless_an_old_node_is_linked)
+START_TEST(a_full_disk_counts_at_once)
 {
-    open_among_new_nodes();
+    fixture_open_without_series();
     set_full(true);
     ck_assert_int_eq(own_fitness(), FITNESS_CANNOT_STORE);
     ck_assert_int_eq(replica_fitness(fixture.replica, 2), FITNESS_GOOD);
     set_full(false);
     ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
-    link_find(fixture.replica, 3)->abilities &= ~(uint32_t)PEER_READS_ACCOUNTED;
-    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
     fixture_close();
 }
 END_TEST
 
 START_TEST(a_slow_disk_counts_at_once_and_for_a_while_longer)
 {
-    open_among_new_nodes();
+    fixture_open_without_series();
     fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE, .log.is_slow = true});
     ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
     fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE});
@@ -99,7 +90,7 @@ END_TEST
 START_TEST(a_node_with_a_branch_is_behind_also_after_its_rescue)
 {
     enum { FORMER_ACTOR = 2 };
-    open_among_new_nodes();
+    fixture_open_without_series();
     struct replica *replica = fixture.replica;
     store(1000);
     if (_i == 0) {
@@ -136,7 +127,7 @@ END_TEST
 
 START_TEST(a_node_is_behind_while_only_others_reach_a_member)
 {
-    open_among_new_nodes();
+    fixture_open_without_series();
     struct member_note note = {
         .node = link_find(fixture.replica, 3)->node, .actor = 3, .is_reachable = true};
     const struct peer_message gossip = {PEER_MEMBERS, .members = {.entries = &note, .count = 1}};
@@ -160,7 +151,7 @@ int main(void)
     Suite *suite = suite_create("replication/fitness");
     suite_add(suite, a_node_is_behind_while_it_lacks_what_two_others_have_held_for_long);
     suite_add(suite, a_node_that_always_lacks_only_the_newest_events_is_fit);
-    suite_add(suite, a_full_disk_counts_at_once_unless_an_old_node_is_linked);
+    suite_add(suite, a_full_disk_counts_at_once);
     suite_add(suite, a_slow_disk_counts_at_once_and_for_a_while_longer);
     suite_add_loop(suite, a_node_with_a_branch_is_behind_also_after_its_rescue, 0, 2);
     suite_add(suite, records_of_promises_do_not_pile_up_before_a_slow_disk);

@@ -66,8 +66,7 @@ static struct network *network_with_branch(uint32_t length, uint32_t common)
     return network;
 }
 
-// The other nodes have the chunks after `swept_after`, up to `swept_last`, as one empty range. Like
-// version 0.3.0, they do not say where it begins.
+// The other nodes have the chunks after `swept_after`, up to `swept_last`, as one empty range.
 static struct network *forked_and_swept(uint32_t length, uint32_t common, uint32_t swept_after,
                                         uint32_t swept_last)
 {
@@ -181,29 +180,24 @@ START_TEST(owner_that_went_on_alone_finds_others_behind_it)
 }
 END_TEST
 
-// Version 0.3.0 answers with counter 0 inside a lost range.
 START_TEST(reverted_owner_whose_head_is_in_a_lost_range_fetches_its_strand_back)
 {
-    for (int is_old = 0; is_old < 2; is_old++) {
-        struct network *network = network_of(3);
-        for (uint32_t i = 0; i < 10; i++) {
-            network_produce(network, 2, NULL);
-        }
-        ck_assert(network_run_until(network, network_is_level, 20000));
-        network_stop(network, 2);
-        network->nodes[2].held[3] = 5;
-        for (int i = 0; i < 2; i++) {
-            network->nodes[i].swept_first = network->strands[3].counters[2];
-            network->nodes[i].swept_end = network->strands[3].counters[7];
-            network->nodes[i].denies_swept = is_old;
-            network->nodes[i].further = is_old ? 0 : PEER_READS_ACCOUNTED;
-        }
-        network_start(network, 2);
-        network_run(network, 20000);
-        ck_assert_ptr_null(alarm_text(network, 2, "forked_strand"));
-        ck_assert(network_is_level(network) && all_produce(network));
-        network_free(network);
+    struct network *network = network_of(3);
+    for (uint32_t i = 0; i < 10; i++) {
+        network_produce(network, 2, NULL);
     }
+    ck_assert(network_run_until(network, network_is_level, 20000));
+    network_stop(network, 2);
+    network->nodes[2].held[3] = 5;
+    for (int i = 0; i < 2; i++) {
+        network->nodes[i].swept_first = network->strands[3].counters[2];
+        network->nodes[i].swept_end = network->strands[3].counters[7];
+    }
+    network_start(network, 2);
+    network_run(network, 20000);
+    ck_assert_ptr_null(alarm_text(network, 2, "forked_strand"));
+    ck_assert(network_is_level(network) && all_produce(network));
+    network_free(network);
 }
 END_TEST
 

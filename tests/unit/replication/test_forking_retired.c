@@ -106,20 +106,14 @@ END_TEST
 
 START_TEST(events_that_were_accepted_alone_stay_in_the_branch)
 {
-    for (int has_second_pass = 0; has_second_pass < 2; has_second_pass++) {
-        struct network *network = with_interrupted_search(3, LENGTH - 2);
-        network_start(network, WITNESS);
-        network_run(network, 10000);
-        network->nodes[OWNER].replica->forking.unconfirmed.above =
-            (struct event_id){.counter = end_of_chunks(network, COMMON), .actor = ACTOR};
-        if (has_second_pass) { // as if OTHER had answered from an empty range of unknown start
-            search_at(network, OWNER)->swept = end_of_chunks(network, LENGTH / 2);
-            search_at(network, OWNER)->low = end_of_chunks(network, LENGTH / 2);
-        }
-        retire_other(network);
-        expect_fork_after(network, COMMON);
-        network_free(network);
-    }
+    struct network *network = with_interrupted_search(3, LENGTH - 2);
+    network_start(network, WITNESS);
+    network_run(network, 10000);
+    network->nodes[OWNER].replica->forking.unconfirmed.above =
+        (struct event_id){.counter = end_of_chunks(network, COMMON), .actor = ACTOR};
+    retire_other(network);
+    expect_fork_after(network, COMMON);
+    network_free(network);
 }
 END_TEST
 

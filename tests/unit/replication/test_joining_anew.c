@@ -212,8 +212,7 @@ START_TEST(backup_with_another_branch_stays_out)
 }
 END_TEST
 
-// Version 0.3.0 answers with counter 0 inside a lost range, as it does for another branch.
-START_TEST(backup_that_ends_in_a_lost_range_waits_for_an_upgraded_member)
+START_TEST(backup_that_ends_in_a_lost_range_joins)
 {
     struct network *network = network_with_backup(test_seed());
     struct network_node *restored = &network->nodes[RESTORED];
@@ -224,17 +223,8 @@ START_TEST(backup_that_ends_in_a_lost_range_waits_for_an_upgraded_member)
     for (int i = 0; i < OLD; i++) {
         network->nodes[i].swept_first = head;
         network->nodes[i].swept_end = head + 1;
-        network->nodes[i].denies_swept = true;
     }
     network_start(network, RESTORED);
-    network_run(network, SOON_MS);
-    struct reason why = {0};
-    ck_assert(!replica_may_produce(restored->replica, &why));
-    ck_assert_msg(strstr(why.text, "upgrade the members"), "%s", why.text);
-    ck_assert_uint_eq(replica_alarms(restored->replica)->count, 0);
-    network->nodes[1].denies_swept = false;
-    network->nodes[1].further = PEER_READS_ACCOUNTED;
-    restart_node(network, 1);
     ck_assert(network_run_until(network, is_one_cluster, SOON_MS));
     network_free(network);
 }
@@ -426,7 +416,7 @@ int main(void)
     suite_add(suite, actor_of_the_backup_is_refused);
     suite_add(suite, backup_joins_its_cluster_and_fetches_the_rest);
     suite_add(suite, backup_with_another_branch_stays_out);
-    suite_add(suite, backup_that_ends_in_a_lost_range_waits_for_an_upgraded_member);
+    suite_add(suite, backup_that_ends_in_a_lost_range_joins);
     suite_add(suite, backup_joins_no_other_cluster);
     suite_add(suite, events_behind_a_seal_are_issued_again);
     suite_add(suite, two_nodes_with_the_same_backup_both_have_their_turn);

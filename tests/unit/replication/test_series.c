@@ -223,19 +223,14 @@ START_TEST(both_the_longer_and_the_shorter_copy_find_a_fork)
 }
 END_TEST
 
-// Version 0.3.0 also answers with a lower counter, mostly 0, from inside a lost range.
-START_TEST(a_lower_answer_shows_a_fork_unless_a_lost_range_can_explain_it)
+START_TEST(a_lower_answer_shows_a_fork)
 {
-    bool is_old = _i & 1;
-    bool is_sealed = _i & 2;
-    bool is_zero = _i & 4;
+    bool is_sealed = _i & 1;
+    bool is_zero = _i & 2;
     fixture_open();
     fixture_lead();
     uint64_t head = fixture.head.last;
     const struct note_entry entry = {SERIES, head + 9, {{2}}};
-    struct link *link = link_find(fixture.replica, 2);
-    link->abilities &= ~(uint32_t)PEER_READS_ACCOUNTED;
-    link->abilities |= is_old ? 0 : PEER_READS_ACCOUNTED;
     if (is_sealed) {
         fixture_tell_member((struct member_event){.kind = MEMBER_RETIRED,
                                                   .actor = SERIES,
@@ -248,9 +243,8 @@ START_TEST(a_lower_answer_shows_a_fork_unless_a_lost_range_can_explain_it)
     const struct peer_answer answer = {
         .token = fixture.ask[2].token, .counter = is_zero ? 0 : head - 1, .hash = {{!is_zero}}};
     fixture_send(2, (struct peer_message){PEER_ANSWER, .answer = answer});
-    bool is_forked = !is_old;
-    ck_assert_int_eq(strand_limit_of(fixture.replica, SERIES, LIMIT_FORKED) != NULL, is_forked);
-    ck_assert_int_eq(series_diverged_member(fixture.replica, SERIES) != 0, is_forked);
+    ck_assert_ptr_nonnull(strand_limit_of(fixture.replica, SERIES, LIMIT_FORKED));
+    ck_assert_uint_ne(series_diverged_member(fixture.replica, SERIES), 0);
     fixture_close();
 }
 END_TEST
@@ -318,7 +312,7 @@ int main(void)
     suite_add_loop(suite, a_voter_that_has_a_majority_with_retired_voters_is_retired_only_by_force,
                    0, 2);
     suite_add_loop(suite, both_the_longer_and_the_shorter_copy_find_a_fork, 0, 6);
-    suite_add_loop(suite, a_lower_answer_shows_a_fork_unless_a_lost_range_can_explain_it, 0, 8);
+    suite_add_loop(suite, a_lower_answer_shows_a_fork, 0, 4);
     suite_add_loop(suite, a_seal_leaves_the_quarantine_to_the_history_that_it_drops, 0, 2);
     suite_add_loop(suite, commands_that_could_lose_numbered_events_are_refused, 0, 2);
     suite_add_loop(suite, a_minute_without_a_leader_raises_an_alarm, 0, 3);

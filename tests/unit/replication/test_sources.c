@@ -369,28 +369,6 @@ START_TEST(what_every_member_lacks_is_passed_over)
 }
 END_TEST
 
-START_TEST(an_old_member_that_passes_over_a_range_lacks_it)
-{
-    struct network *network = running(3, 3000);
-    network->is_dark[0][1] = network->is_dark[2][1] = true;
-    network_produce(network, 0, NULL);
-    network_run(network, 100);
-    say_lost(network, 0);
-    struct replica_event event = {.kind = REPLICA_APPLIED};
-    event.applied.link = source_of(network, 1, 1);
-    event.applied.actor = 1;
-    event.applied.outcome = APPLIED_GAP;
-    ck_assert_int_eq(other_end(network, 1, event.applied.link), 2);
-    network_step(network, 1, &event);
-    network_run(network, 200);
-    ck_assert_int_eq(other_end(network, 1, source_of(network, 1, 1)), 0);
-    ck_assert_uint_eq(network->nodes[1].skipped.last, 0);
-    say_lost(network, 0);
-    ck_assert_uint_eq(network->nodes[1].skipped.last, network_held(network, 0, 1));
-    network_free(network);
-}
-END_TEST
-
 START_TEST(chunks_that_nobody_asked_for_are_dropped)
 {
     struct network *network = running(2, 2000);
@@ -438,7 +416,6 @@ int main(void)
     suite_add(suite, an_avoided_source_is_asked_again_if_it_alone_is_ahead);
     suite_add(suite, what_one_member_lacks_comes_from_another);
     suite_add(suite, what_every_member_lacks_is_passed_over);
-    suite_add(suite, an_old_member_that_passes_over_a_range_lacks_it);
     suite_add(suite, chunks_that_nobody_asked_for_are_dropped);
     return check_main(suite);
 }

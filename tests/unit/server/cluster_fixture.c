@@ -425,7 +425,7 @@ void cluster_node_open(struct cluster_fixture *fixture, unsigned index, uint16_t
     }
     if (actor != 0) {
         node->identity.actor = actor;
-        node->identity.format = fixture->has_first_format ? FORMAT_FIRST : FORMAT_NEWEST;
+        node->identity.format = node->tests_upgrade ? FORMAT_RELEASED : FORMAT_NEWEST;
         memset(node->identity.cluster.bytes, 0xc1, sizeof node->identity.cluster.bytes);
     }
     struct identity *identity = &node->identity;
@@ -445,6 +445,7 @@ void cluster_node_open(struct cluster_fixture *fixture, unsigned index, uint16_t
         .peers_count = count,
         .secret = secret ? bytes_of_text(secret) : bytes_of(NULL, 0),
         .must_encrypt = node->must_encrypt,
+        .tests_upgrade = node->tests_upgrade,
         .is_restored = node->is_restored,
         .save_identity = save_identity,
         .own_directory = own_directory,

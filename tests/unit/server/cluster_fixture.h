@@ -40,6 +40,7 @@ struct cluster_node {
     bool is_index_frozen; // its indexer does nothing
     bool has_tls;         // it can encrypt links
     bool must_encrypt;    // and takes no others; set before it is opened
+    bool tests_upgrade;   // see struct cluster_config; likewise
     bool only_reads;      // it has no cluster; likewise
     bool may_fail;        // to get its cluster; `has_failed`: it did
     bool has_failed;
@@ -68,7 +69,6 @@ struct cluster_pipe {
 };
 
 struct cluster_fixture {
-    bool has_first_format; // for nodes that are opened with an actor; else they have the newest
     struct random random;
     struct instant now;
     uint64_t wall_ms;

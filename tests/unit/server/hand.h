@@ -67,7 +67,7 @@ extern struct hand hand;
 
 void hand_setup(void);
 void hand_teardown(void);
-void hand_link_up(void); // as actor 2, with all abilities
+void hand_link_up(void); // as actor 2
 void hand_link_down(void);
 void hand_pass_ms(unsigned ms); // and everybody takes what there is for him
 

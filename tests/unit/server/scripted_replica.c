@@ -32,7 +32,6 @@ struct replica {
         link_id id;
         uint16_t actor;
         struct uuid node;
-        uint32_t abilities;
     } links[SCRIPTED_LINKS];
 };
 
@@ -97,7 +96,6 @@ static void link_up(struct replica *replica, const struct replica_link_up *up,
             replica->links[i].id = up->id;
             replica->links[i].actor = up->hello->actor;
             replica->links[i].node = up->hello->node;
-            replica->links[i].abilities = up->hello->abilities;
             break;
         }
     }
@@ -362,11 +360,6 @@ void replica_held_by(const struct replica *replica, uint64_t held_out[REPLICAS_M
     held_out[0] = replica->heads[replica->config.actor].last;
 }
 
-uint32_t replica_abilities(struct replica *replica)
-{
-    return PEER_ABILITIES;
-}
-
 uint32_t replica_links(const struct replica *replica, struct replica_link links_out[LINKS_MAX])
 {
     uint32_t count = 0;
@@ -376,7 +369,6 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
                 .id = replica->links[i].id,
                 .node = replica->links[i].node,
                 .actor = replica->links[i].actor,
-                .abilities = replica->links[i].abilities,
                 .held = scripted.held,
             };
         }

@@ -66,7 +66,6 @@ static inline int send_step(struct log_fixture *from, struct read *read, struct 
     ck_assert_ptr_nonnull(read->block);
     struct append append = {.kind = APPEND_CHUNKS,
                             .bytes = block_bytes(read->block),
-                            .is_half = true,
                             .removals = &read->strand.removals};
     int result = fixture_submit(to, &append);
     block_unref(read->block);

@@ -238,9 +238,11 @@ START_TEST(the_text_is_stable)
     snprintf(file, sizeof file, "%s/identity", path);
     FILE *stream = fopen(file, "re");
     ck_assert_ptr_nonnull(stream);
-    ck_assert_uint_eq(fread(text, 1, sizeof text, stream), strlen(TEXT));
+    ck_assert_uint_gt(fread(text, 1, sizeof text - 1, stream), 0);
     fclose(stream);
-    ck_assert_str_eq(text, TEXT);
+    char raised[sizeof text];
+    snprintf(raised, sizeof raised, "format: 3%scluster-format: 4\n", strchr(TEXT, '\n'));
+    ck_assert_str_eq(text, raised);
     data_dir_close(dir);
 }
 END_TEST
@@ -259,12 +261,14 @@ START_TEST(an_older_format_is_read)
     struct identity identity;
     ck_assert_int_eq(identity_read(dir, &identity, &reason), 0);
     ck_assert_uint_eq(identity.run_randoms_count, 0);
+    ck_assert_uint_eq(identity.format, 0);
     identity_begin_run(&identity, 5);
     ck_assert_uint_eq(identity.run, 8);
     ck_assert_int_eq(identity_write(dir, &identity, &reason), 0);
     ck_assert_int_eq(identity_read(dir, &identity, &reason), 0);
     ck_assert_uint_eq(identity.run_randoms_count, 1);
     ck_assert_uint_eq(identity.run_randoms[0], 5);
+    ck_assert_uint_eq(identity.format, FORMAT_RELEASED);
     data_dir_close(dir);
 }
 END_TEST
@@ -275,7 +279,7 @@ START_TEST(the_format_of_the_cluster_is_kept_and_a_newer_one_is_refused)
     struct identity identity;
     write_text("identity", TEXT, strlen(TEXT));
     ck_assert_int_eq(identity_read(dir, &identity, &reason), 0);
-    ck_assert_uint_eq(identity_format(&identity), FORMAT_FIRST);
+    ck_assert_uint_eq(identity_format(&identity), FORMAT_RELEASED);
     identity.format = FORMAT_NEWEST;
     ck_assert_int_eq(identity_write(dir, &identity, &reason), 0);
     identity.format = 0;

@@ -56,13 +56,12 @@ static void sweep_all(void)
     }
 }
 
-static void test_begin(uint32_t format)
+static void test_begin(void)
 {
     newest_removal = 0;
     reads_count = 0;
     fixture_init(&fixture, 5);
     open_counting();
-    store_set_format(fixture.store, format);
 }
 
 static void test_end(void)
@@ -126,7 +125,7 @@ static uint64_t user_events(void)
     return status.user_events;
 }
 
-static uint64_t count_restart(uint32_t format)
+static uint64_t count_restart(void)
 {
     uint64_t events = user_events();
     fixture_index(&fixture);
@@ -135,7 +134,6 @@ static uint64_t count_restart(uint32_t format)
     open_counting();
     uint64_t reads = reads_count - before;
     store_port_refresh(fixture.port);
-    store_set_format(fixture.store, format);
     ck_assert_uint_eq(user_events(), events);
     return reads;
 }
@@ -162,15 +160,15 @@ static uint64_t read_from(const char *pattern, uint64_t lower, uint64_t accounte
 
 START_TEST(a_start_does_not_read_the_chunks_of_removals)
 {
-    test_begin(FORMAT_NUMBERED);
+    test_begin();
     (void)erase_ids(NULL, FEW);
-    ck_assert_uint_ge(count_restart(FORMAT_COMPACT), FEW); // the old format keeps its list whole
+    ck_assert_uint_ge(count_restart(), FEW); // the next pass is not due yet
     sweep_all();
-    uint64_t few = count_restart(FORMAT_COMPACT);
+    uint64_t few = count_restart();
     (void)erase_ids(NULL, MANY);
-    (void)count_restart(FORMAT_COMPACT);
+    (void)count_restart();
     sweep_all();
-    ck_assert_uint_le(count_restart(FORMAT_COMPACT), few + few / 4);
+    ck_assert_uint_le(count_restart(), few + few / 4);
     ck_assert_uint_lt(few, FEW);
     test_end();
 }
@@ -178,12 +176,12 @@ END_TEST
 
 START_TEST(the_count_of_events_stays_right_when_moved_removals_are_dropped)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     (void)erase_ids("/users/all", FEW);
-    (void)count_restart(FORMAT_COMPACT);
+    (void)count_restart();
     sweep_all();
     erase_range("/users/all", 1, newest_removal);
-    (void)count_restart(FORMAT_COMPACT);
+    (void)count_restart();
     ck_assert_uint_eq(user_events(), FEW);
     test_end();
 }
@@ -212,7 +210,7 @@ static unsigned passes_for_superseding_removals(void)
 // In RocksDB, each pass skips a tombstone for each dropped removal.
 START_TEST(passes_over_the_system_chunks_get_rarer_as_removals_are_dropped)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     counting_ops.iterator_seek = count_pass;
     unsigned early = passes_for_superseding_removals();
     unsigned late = passes_for_superseding_removals();
@@ -233,14 +231,14 @@ static void count_backward_step(struct disk_iterator *iterator)
 // The list has a long gap, and before it more entries than one step takes.
 START_TEST(a_pass_reads_the_whole_list_of_system_chunks_forwards)
 {
-    test_begin(FORMAT_NUMBERED);
+    test_begin();
     (void)erase_ids(NULL, 2 * FEW);
     for (unsigned i = 0; i < MANY; i++) {
         (void)append_event("/other", bytes_of_text("x"));
     }
     (void)erase_ids(NULL, 1);
+    (void)count_restart(); // a start begins a pass
     counting_ops.iterator_previous = count_backward_step;
-    store_set_format(fixture.store, FORMAT_COMPACT);
     sweep_all();
     ck_assert_uint_eq(backward_steps, 0);
     struct disk_iterator *list;
@@ -256,7 +254,7 @@ START_TEST(a_notice_reads_only_the_removals_near_the_cursor)
 {
     const char *pattern = _i == 0 ? "/users/*" : "/users/all";
     const char *names = _i == 0 ? NULL : "/users/all";
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     (void)erase_ids(names, MANY);
     uint64_t cursor = newest_removal;
     uint64_t last = erase_ids(names, 20);
@@ -265,7 +263,7 @@ START_TEST(a_notice_reads_only_the_removals_near_the_cursor)
         ck_assert_uint_lt(read_from(pattern, 0, cursor, true), MANY / 2);
         (void)read_from(pattern, last - 1, 0, true);
         (void)read_from(pattern, last, 0, false);
-        (void)count_restart(FORMAT_COMPACT);
+        (void)count_restart();
     }
     (void)read_from(pattern, 0, 0, true);
     test_end();
@@ -274,7 +272,7 @@ END_TEST
 
 START_TEST(a_notice_passes_over_the_erasures_of_parked_copies)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     (void)erase_ids(PARKED_NAMESPACE "*", FEW);
     ck_assert_uint_lt(read_from("/users/all", 0, 0, false), FEW / 2);
     (void)read_from(PARKED_NAMESPACE "*", 0, 0, true);
@@ -284,7 +282,7 @@ END_TEST
 
 START_TEST(an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     (void)erase_ids("/users/all", FEW);
     uint64_t few = reads_count;
     (void)erase_ids("/users/all", MANY - FEW);
@@ -331,7 +329,7 @@ static uint64_t sweep_beside_first_removal(unsigned history)
 
 START_TEST(the_first_removal_of_a_name_does_not_widen_the_search_for_other_names)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     uint64_t young = sweep_beside_first_removal(FEW);
     ck_assert_uint_le(sweep_beside_first_removal(MANY), 2 * young);
     test_end();
@@ -363,7 +361,7 @@ static uint64_t append_to_sharing_names(unsigned count, unsigned per_chunk)
 static uint64_t sweep_sharing_names(unsigned chunks, unsigned later_chunks)
 {
     enum { PER_CHUNK = SHARING_NAMES / PATTERNS_MAX };
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     uint64_t last = append_to_sharing_names(chunks * PER_CHUNK, PER_CHUNK);
     for (unsigned i = 0; i < later_chunks; i++) {
         (void)append_event("/kept", bytes_of_text("x"));
@@ -404,7 +402,7 @@ END_TEST
 START_TEST(a_page_does_not_read_the_removed_names_after_its_last_name)
 {
     struct read read;
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     (void)erase_ids(NULL, FEW);
     (void)append_event("/zone", bytes_of_text("x"));
     fixture_index(&fixture);
@@ -447,7 +445,7 @@ static size_t trims_left_at(uint64_t now_ms)
 
 START_TEST(a_hurried_sweep_does_not_wait_for_the_trims_of_many_names)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     for (unsigned i = 0; i < FEW; i++) {
         trim_new_name(i);
     }
@@ -517,7 +515,7 @@ END_TEST
 START_TEST(a_count_lists_again_only_after_a_pattern_that_may_match_a_key)
 {
     static const char *const PATTERNS[] = {"/logs/**", "/a/**", "/*", "/[ab]/**"};
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     fixture_produce(&fixture, 1);
     struct key_tally *keys = fixture.store->keys;
     key_tally_begin_round(keys);
@@ -558,7 +556,7 @@ static uint64_t search_beside_folders(unsigned first, unsigned end)
 
 START_TEST(a_search_passes_over_the_patterns_of_other_folders)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     uint64_t few = search_beside_folders(0, FEW);
     ck_assert_uint_le(search_beside_folders(FEW, MANY), 2 * few);
     test_end();
@@ -591,7 +589,7 @@ static void store_gap(void)
 
 START_TEST(a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     for (unsigned i = 0; i < MANY; i++) {
         store_gap();
     }
@@ -635,7 +633,7 @@ static uint64_t list_beside_folders(unsigned first, unsigned end)
 
 START_TEST(a_page_of_names_passes_over_the_patterns_of_other_folders)
 {
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     uint64_t few = list_beside_folders(0, FEW);
     ck_assert_uint_le(list_beside_folders(FEW, MANY), 2 * few);
     test_end();
@@ -646,7 +644,7 @@ END_TEST
 START_TEST(a_search_does_not_seek_backwards_from_a_damaged_key)
 {
     static const char *const KEYS[] = {"removal/p\xff\x01-serial-", "removal/p/a~-serial-"};
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     struct disk_batch *batch = disk_batch_new(fixture.log);
     ck_assert_ptr_nonnull(batch);
     disk_batch_put(batch, LOG_META, bytes_of_text(KEYS[_i]), bytes_of_text("not a removal"));
@@ -676,7 +674,7 @@ START_TEST(the_sweep_does_not_delete_the_keys_that_an_empty_range_overwrites)
 {
     enum { RANGES = 20, RANGE_CHUNKS = 2, CHUNK_KEYS = 3 };
     uint64_t last = 0;
-    test_begin(FORMAT_COMPACT);
+    test_begin();
     for (unsigned i = 0; i < RANGES * (RANGE_CHUNKS + 1); i++) {
         last = append_event(i % (RANGE_CHUNKS + 1) ? "/queue" : "/other", bytes_of_text("x"));
     }

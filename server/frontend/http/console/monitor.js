@@ -250,7 +250,7 @@ function healthOfCluster() {
   const unknown = members.filter(({ alarms }) => !alarms);
   if (unknown.length > 0) {
     const detail = `The health of ${namesOf(unknown)} is unknown here. A node learns the alarms ` +
-      "of the members that it is linked to, if they are newer than version 0.3.0.";
+      "of the members that it is linked to.";
     return { tone: "quiet", title: "No known alarms", detail };
   }
   const reach = members.length > 1 ? `All ${members.length} members are reachable. ` : "";

@@ -7,7 +7,6 @@ import { getJson, toProblem, withQuery } from "./api.js";
 import { askForEvent, askToConfirm, change } from "./dialogs.js";
 import { addressOf, h, redraw } from "./dom.js";
 import { dateTime, duration, preview, sentence } from "./format.js";
-import { cluster } from "./monitor.js";
 import { Payload } from "./payload.js";
 import { parsePlace } from "./place.js";
 import { Resource } from "./resource.js";
@@ -16,7 +15,6 @@ import { command, empty, facts, loaded, patternField, table } from "./widgets.js
 const PAGE_ROWS = 50;
 const REQUESTS_MAX = 16; // for one page: with a rare pattern, most answers are empty
 const PAUSE_MS = 2000;
-const TIMERS_FORMAT = 4;
 
 /** @typedef {{timers: Timer[], next: string | null}} Page */
 /** @typedef {{timer: Timer, payload: Payload}} Opened */
@@ -224,15 +222,11 @@ class TimersView {
 
   draw() {
     const { page, opened } = this;
-    const format = cluster.value?.format ?? TIMERS_FORMAT;
     return [
       h("div.toolbar", {},
         h("h1", {}, "Timers"),
         patternField((pattern) => location.assign(addressOf("timers", { pattern }))),
         h("button.primary", { id: "produce", onclick: () => askForEvent("15m") }, "Set a timer…")),
-      format < TIMERS_FORMAT && h("p.banner.warn", {},
-        `Timers need format ${TIMERS_FORMAT}, and this cluster has format ${format}. `,
-        "Upgrade all members, then run ", h("code", {}, "weir cluster upgrade"), "."),
       this.drawOutcome(),
       h(opened ? "div.split" : "div", {},
         h("section.card.tail", { "aria-label": "Timers, the soonest first" },

@@ -186,7 +186,7 @@ static void check_members(struct bytes rows)
     ck_assert_uint_eq(row.diverged_actor, 0);
     ck_assert_uint_eq(row.diverged_since, 0);
     ck_assert(text_is(row.address, "b.example:3000"));
-    ck_assert(text_is(row.version, "0.1.0"));
+    ck_assert(text_is(row.version, "x.y.z"));
 }
 
 static void check_subscription(struct bytes rows)

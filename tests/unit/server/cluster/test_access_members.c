@@ -131,19 +131,6 @@ static void bring_on(const struct version_vector *known)
     buffer_deinit(&data);
 }
 
-// While the link to a released node is up.
-START_TEST(who_cannot_check_tokens_goes_when_access_goes_on)
-{
-    cluster_fixture_init(&fixture, NODES, test_seed());
-    fixture.hides_abilities = true;
-    open_all(NULL); // with a secret nothing can be changed on the way
-    ck_assert_uint_gt(cluster_pipes(&fixture), 0);
-    bring_on(&(struct version_vector){0});
-    ck_assert_uint_eq(cluster_pipes(&fixture), 0);
-    cluster_fixture_deinit(&fixture);
-}
-END_TEST
-
 START_TEST(a_member_that_was_away_serves_nobody_until_it_knows_all_tokens)
 {
     cluster_fixture_init(&fixture, NODES, test_seed());
@@ -317,7 +304,6 @@ int main(void)
 {
     Suite *suite = suite_create("access_members");
     suite_add(suite, another_cluster_closes_nobody);
-    suite_add(suite, who_cannot_check_tokens_goes_when_access_goes_on);
     suite_add(suite, a_member_that_was_away_serves_nobody_until_it_knows_all_tokens);
     suite_add(suite, a_token_change_during_the_greeting_closes_the_member_that_was_away);
     suite_add(suite, turning_access_on_ends_a_wait_for_events_that_are_lost);

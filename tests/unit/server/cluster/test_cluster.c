@@ -179,53 +179,6 @@ START_TEST(three_fresh_nodes_become_one_cluster)
 }
 END_TEST
 
-// After a crash the founder may not hear from the newcomer, and would give out bare cursors.
-START_TEST(a_founder_records_what_a_newcomer_reads_before_it_admits_it)
-{
-    static struct cluster_fixture fixture;
-    struct cluster_node *founder = &fixture.nodes[0];
-    cluster_fixture_init(&fixture, 2, test_seed());
-    fixture.nodes_count = 1;
-    cluster_node_open(&fixture, 0, 0, SECRET);
-    await_members(&fixture);
-    founder->is_store_frozen = true;
-    fixture.nodes_count = 2;
-    cluster_node_open(&fixture, 1, 0, SECRET);
-    for (unsigned waited = 0; cluster_held(&fixture, 0, 1) == 0; waited++) {
-        ck_assert_uint_lt(waited, 1000);
-        cluster_pass_ms(&fixture, 10);
-        (void)store_step_commit(founder->store, fixture.wall_ms);
-    }
-    struct buffer value = {0};
-    const struct bytes key = bytes_of_text("record/members read accounted");
-    ck_assert_int_eq(disk_get(founder->log, LOG_META, key, &value), 0);
-    buffer_deinit(&value);
-    cluster_fixture_deinit(&fixture);
-}
-END_TEST
-
-// In a large cluster, a node may never have had a link to some members.
-START_TEST(the_format_tells_a_node_what_an_unheard_member_reads)
-{
-    static struct cluster_fixture fixture;
-    cluster_fixture_init(&fixture, 3, test_seed());
-    for (unsigned i = 0; i < 2; i++) {
-        fixture.nodes_count = i + 1;
-        cluster_node_open(&fixture, i, 0, SECRET);
-        await_members(&fixture);
-    }
-    fixture.nodes_count = 3;
-    cluster_part(&fixture, 0, 2, true);
-    cluster_node_open(&fixture, 2, 0, SECRET);
-    cluster_pass_ms(&fixture, 5000);
-    const struct cluster_view *view = &fixture.nodes[2].node->view;
-    ck_assert_uint_ne(node_actor(fixture.nodes[2].node), 0);
-    ck_assert_uint_ge(atomic_load(&view->members), 2);
-    ck_assert(atomic_load(&view->reads_accounted));
-    cluster_fixture_deinit(&fixture);
-}
-END_TEST
-
 // Each has founded a cluster of its own. The second is the one to give way, and has a produce on
 // its way to the log when it would.
 START_TEST(a_founder_with_a_produce_on_its_way_does_not_give_way)
@@ -777,8 +730,6 @@ int main(void)
     suite_add(suite, one_node_founds_its_cluster_at_once);
     suite_add(suite, three_fresh_nodes_become_one_cluster);
     suite_add(suite, a_founder_with_a_produce_on_its_way_does_not_give_way);
-    suite_add(suite, a_founder_records_what_a_newcomer_reads_before_it_admits_it);
-    suite_add(suite, the_format_tells_a_node_what_an_unheard_member_reads);
     suite_add(suite, an_idle_founder_gives_way);
     suite_add(suite, a_part_that_was_alone_goes_on_and_comes_back);
     suite_add(suite, a_node_that_has_missed_a_retirement_is_out_of_touch_until_it_has_the_seal);

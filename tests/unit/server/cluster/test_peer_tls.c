@@ -59,7 +59,7 @@ START_TEST(a_node_can_refuse_plain_text)
     ck_assert_uint_eq(fixture.upgrades, 2);  // with the second node
     ck_assert_uint_eq(scripted.links_up, 8); // and those of the third with that
     ck_assert_uint_eq(scripted.refusal, REFUSAL_VERSION);
-    ck_assert_ptr_nonnull(strstr(fixture.nodes[0].log_text, "upgrade"));
+    ck_assert_ptr_nonnull(strstr(fixture.nodes[0].log_text, "encrypted links"));
     cluster_fixture_deinit(&fixture);
 }
 END_TEST

@@ -29,7 +29,6 @@ static struct replica_link link_to(unsigned node, const struct version_vector *h
         .id = 100 + node,
         .node = uuid_of(node),
         .actor = (uint16_t)(node + 1),
-        .abilities = PEER_ABILITIES,
         .held = held,
     };
 }
@@ -108,18 +107,6 @@ START_TEST(only_the_names_of_a_node_that_goes_move)
         ck_assert_uint_ne(node, 2);
         ck_assert(before[name] == 2 || before[name] == node);
     }
-    view_close(&view);
-}
-END_TEST
-
-START_TEST(member_that_cannot_coordinate_is_not_chosen)
-{
-    const struct version_vector nothing = {0};
-    struct view view = {.links = {link_to(1, &nothing)}, .links_count = 1};
-    view.links[0].abilities = PEER_READS_CHUNK_1 | PEER_READS_LZ4;
-    ck_assert(update(&view, 0));
-    ck_assert(!update(&view, 0));
-    ck_assert_uint_eq(chosen(&view, 0, 0), NAMES);
     view_close(&view);
 }
 END_TEST
@@ -259,7 +246,6 @@ int main(void)
     Suite *suite = suite_create("server/coordinators");
     suite_add(suite, nodes_that_see_each_other_choose_the_same_one);
     suite_add(suite, only_the_names_of_a_node_that_goes_move);
-    suite_add(suite, member_that_cannot_coordinate_is_not_chosen);
     suite_add(suite, extra_link_changes_nothing_until_it_stays);
     suite_add(suite, member_counts_once_it_holds_what_was_held_when_its_link_came_up);
     suite_add(suite, node_that_was_away_leaves_all_to_the_others_until_it_has_caught_up);

@@ -558,7 +558,7 @@ static uint64_t client_takes(void)
     return hand_heard_last()->channel;
 }
 
-START_TEST(a_take_fails_at_an_old_coordinator_and_with_a_malformed_answer)
+START_TEST(a_take_fails_with_the_coordinators_error_and_with_a_malformed_answer)
 {
     hand_coordinates();
     ck_assert_int_eq(hand_fails(client_takes(), 5, WIRE_UNSUPPORTED), 0);
@@ -777,7 +777,7 @@ static void add(TCase *test_case)
     tcase_add_test(test_case, consumer_moves_here_when_the_link_ends);
     tcase_add_test(test_case, up_to_names_one_event_alone_once_a_consumer_was_moved);
     tcase_add_test(test_case, refusal_of_the_first_attempt_is_the_clients);
-    tcase_add_test(test_case, a_take_fails_at_an_old_coordinator_and_with_a_malformed_answer);
+    tcase_add_test(test_case, a_take_fails_with_the_coordinators_error_and_with_a_malformed_answer);
     tcase_add_test(test_case, one_that_has_begun_is_attached_again_for_a_while);
     tcase_add_test(test_case, events_that_are_none_end_the_link_and_move_the_consumer);
     tcase_add_test(test_case, more_than_there_is_credit_for_ends_the_consumer);

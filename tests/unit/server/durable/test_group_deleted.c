@@ -86,20 +86,6 @@ START_TEST(a_deletion_makes_room_at_the_limit)
 }
 END_TEST
 
-START_TEST(deleted_names_count_in_an_older_format)
-{
-    cluster_fixture_init(&fixture, 1, test_seed());
-    fixture.has_first_format = true;
-    cluster_node_open(&fixture, 0, 1, NULL);
-    cluster_pass_ms(&fixture, 10);
-    take_many(SUBSCRIPTION_DELETED, 0, SUBSCRIPTIONS_MAX);
-    struct told told = ask_change(SUBSCRIPTION_CREATED, "new");
-    ck_assert_int_eq(told.err, ERR_LIMIT);
-    ck_assert_ptr_nonnull(strstr(told.text, "weir cluster upgrade"));
-    groups_close(&fixture);
-}
-END_TEST
-
 // Returns the id of a creation that its deletion voids.
 static struct event_id delete_and_forget(void)
 {
@@ -181,9 +167,9 @@ START_TEST(replayed_names_take_no_room_until_the_refold_ends)
     ck_assert_int_eq(groups_begin_refold(groups), 0);
     fold_many(SUBSCRIPTION_CREATED, 0, SUBSCRIPTIONS_MAX + 1, true);
     fold_many(SUBSCRIPTION_DELETED, 0, 1, true);
-    ck_assert_ptr_null(groups_refuse_creation(groups, NULL));
+    ck_assert(groups_has_room(groups, NULL));
     groups_end_refold(groups);
-    ck_assert_ptr_nonnull(groups_refuse_creation(groups, NULL));
+    ck_assert(!groups_has_room(groups, NULL));
     groups_close(&fixture);
 }
 END_TEST
@@ -193,7 +179,6 @@ int main(void)
     Suite *suite = suite_create("group_deleted");
     suite_add(suite, deleted_names_do_not_count_and_take_bounded_memory);
     suite_add(suite, a_deletion_makes_room_at_the_limit);
-    suite_add(suite, deleted_names_count_in_an_older_format);
     suite_add(suite, a_forgotten_deletion_still_voids_a_late_creation);
     suite_add(suite, a_late_creation_does_not_replace_the_next_one_of_a_forgotten_name);
     suite_add(suite, a_creation_that_found_no_room_counts_after_deletions);

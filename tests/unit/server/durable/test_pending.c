@@ -648,7 +648,7 @@ START_TEST(bad_requests_are_refused)
 }
 END_TEST
 
-START_TEST(a_numbered_subscription_needs_one_name_no_key_and_the_new_format)
+START_TEST(a_numbered_subscription_needs_one_name_and_no_key)
 {
     struct request request = {REQUEST_SUBSCRIPTIONS,
                               .subscriptions = {.which = SUBSCRIPTIONS_CREATE,
@@ -662,10 +662,6 @@ START_TEST(a_numbered_subscription_needs_one_name_no_key_and_the_new_format)
         submit(&first, &request);
         EXPECT(answer(&first), "invalid_argument");
     }
-    *wanted = definition;
-    atomic_store(&fixture.nodes[first.node].node->view.format, FORMAT_NUMBERED - 1);
-    submit(&first, &request);
-    EXPECT(answer(&first), "needs_upgrade");
 }
 END_TEST
 
@@ -701,7 +697,7 @@ int main(void)
         slow_checks_of_waiting_events_do_not_stall_a_take,
         a_take_times_out_if_trims_remove_each_whole_batch,
         a_late_take_gets_the_rest_of_its_batch,
-        a_numbered_subscription_needs_one_name_no_key_and_the_new_format,
+        a_numbered_subscription_needs_one_name_and_no_key,
     };
     return run_worker_tests("pending", prepare_numbered, at_both_nodes,
                             sizeof at_both_nodes / sizeof(const TTest *), once,

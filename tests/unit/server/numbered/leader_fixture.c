@@ -4,7 +4,6 @@
 #include "tests/unit/server/numbered/leader_fixture.h"
 
 #include "proto/model/chunk.h"
-#include "proto/model/format.h"
 #include "proto/model/namespace.h"
 #include "proto/model/removal.h"
 #include "tests/unit/check_main.h"
@@ -406,11 +405,6 @@ static const struct version_vector *env_vector(void *context)
     return &((struct leader_fixture *)context)->vector;
 }
 
-static uint32_t env_format(void *context)
-{
-    return FORMAT_NEWEST;
-}
-
 static uint64_t env_series_start(void *context, uint16_t series)
 {
     return 0;
@@ -505,7 +499,6 @@ struct leader_fixture *fixture_new(struct leader_config limits)
                 env_vector,
                 env_removals_pending,
                 env_series_start,
-                env_format,
                 env_probe_keys,
                 env_holes_serial,
                 env_timer_ms,

@@ -56,16 +56,13 @@ START_TEST(requests_beyond_the_limits_are_refused_and_stop_nothing)
 }
 END_TEST
 
-START_TEST(first_format_and_read_only_nodes_refuse)
+START_TEST(read_only_nodes_refuse)
 {
     struct cluster_view *view = &hand.fixture.nodes[0].node->view;
     const struct request barrier = {.kind = REQUEST_BARRIER};
     routed_lead(1);
-    atomic_store(&view->format, FORMAT_FIRST);
-    assert_refused(routed_request(1), WIRE_NEEDS_UPGRADE, "weir cluster upgrade");
-    assert_refused(barrier, WIRE_NEEDS_UPGRADE, "weir cluster upgrade");
-    ck_assert_ptr_null(strstr(routed.answers[routed.id_last].text, "stored"));
     atomic_store(&view->has_cluster, false);
+    assert_refused(routed_request(1), WIRE_REFUSED, "--read-only");
     assert_refused(barrier, WIRE_REFUSED, "--read-only");
 }
 END_TEST
@@ -183,20 +180,6 @@ START_TEST(produce_that_times_out_on_after_stops_the_later_ones)
 }
 END_TEST
 
-START_TEST(upgrade_does_not_let_a_produce_overtake_a_refused_one)
-{
-    struct cluster_view *view = &hand.fixture.nodes[0].node->view;
-    routed_lead(1);
-    atomic_store(&view->format, FORMAT_FIRST);
-    assert_error(routed_produce(1), WIRE_NEEDS_UPGRADE);
-    assert_error(routed_produce(1), WIRE_NEEDS_UPGRADE);
-    atomic_store(&view->format, FORMAT_NUMBERED);
-    assert_error(routed_produce(1), WIRE_NO_LEADER);
-    routed_produce(0);
-    ck_assert_uint_eq(routed.submitted_count, 1);
-}
-END_TEST
-
 START_TEST(write_that_is_answered_without_its_head_precedes_later_produces)
 {
     const struct peer_message verdict = {.kind = PEER_JUDGED,
@@ -226,14 +209,13 @@ int main(void)
     tcase_add_checked_fixture(test_case, routed_setup, routed_teardown);
     tcase_set_timeout(test_case, 120);
     tcase_add_test(test_case, requests_beyond_the_limits_are_refused_and_stop_nothing);
-    tcase_add_test(test_case, first_format_and_read_only_nodes_refuse);
+    tcase_add_test(test_case, read_only_nodes_refuse);
     tcase_add_test(test_case, token_needs_the_right_to_the_namespace);
     tcase_add_loop_test(test_case, plain_and_numbered_produces_wait_for_each_other, 0, 2);
     tcase_add_test(test_case, plain_produce_does_not_overtake_a_failed_numbered_produce);
     tcase_add_loop_test(test_case, produce_waits_for_its_parent_and_holds_up_the_next, 0, 2);
     tcase_add_test(test_case, deep_pipeline_of_small_events_leaves_memory_for_other_connections);
     tcase_add_loop_test(test_case, produce_that_times_out_on_after_stops_the_later_ones, 0, 3);
-    tcase_add_test(test_case, upgrade_does_not_let_a_produce_overtake_a_refused_one);
     tcase_add_test(test_case, write_that_is_answered_without_its_head_precedes_later_produces);
     suite_add_tcase(suite, test_case);
     return check_main(suite);

@@ -17,11 +17,10 @@
 static struct node_fixture fixture;
 static struct native_client client;
 
-static void open_node(unsigned format)
+static void open_node(void)
 {
     node_fixture_init(&fixture, 1);
     atomic_store(&fixture.node->view.has_cluster, true);
-    atomic_store(&fixture.node->view.format, format);
     const struct frontend_config config = {
         .service = fixture.service, .owner = &client, .is_local = true};
     client = (struct native_client){.fixture = &fixture};
@@ -79,7 +78,7 @@ START_TEST(passes_conditions_to_the_leader)
          "web",
          {EXPECT_VERSION, 9, PRODUCER_NAMED, {0}, 4, 7}},
     };
-    open_node(FORMAT_NUMBERED);
+    open_node();
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         send_request(cases[i].line, cases[i].headers);
         const struct produce_conditions *got = &leader_request()->conditions;
@@ -121,7 +120,7 @@ START_TEST(answers_each_verdict)
          "Producer-Expected-Seq: 0\r\n"},
         {{OUTCOME_SEQUENCE_GAP}, "409", "Producer-Expected-Seq: 0\r\n"},
     };
-    open_node(FORMAT_NUMBERED);
+    open_node();
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         send_request("POST /events/a?expect=3", PRODUCER);
         leader_request()->verdict = cases[i].verdict;
@@ -133,7 +132,7 @@ END_TEST
 
 START_TEST(tells_not_stored_from_unknown)
 {
-    open_node(FORMAT_NUMBERED);
+    open_node();
     send_request("POST /events/a", KEY);
     leader_request()->error = WIRE_NO_LEADER;
     expect_answer("503", "urn:weir:no_leader");
@@ -171,7 +170,7 @@ START_TEST(refuses_wrong_requests)
         {"GET /events/a?linearizable=maybe", "", "linearizable: "},
         {"GET /status?linearizable", "", "unknown parameter"},
     };
-    open_node(FORMAT_NUMBERED);
+    open_node();
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         send_request(cases[i][0], cases[i][1]);
         expect_answer("400", cases[i][2]);
@@ -196,7 +195,7 @@ static void answer_letter(enum wire_error error)
 
 START_TEST(a_stored_reset_is_not_reported_as_refused)
 {
-    open_node(FORMAT_NUMBERED);
+    open_node();
     fixture.service->cluster = (struct cluster *)&fixture; // marks the first loop; never used
     ck_assert_int_eq(mailbox_new(fixture.node), 0);
     fixture.service->cluster = NULL;
@@ -211,22 +210,9 @@ START_TEST(a_stored_reset_is_not_reported_as_refused)
 }
 END_TEST
 
-START_TEST(names_the_upgrade_in_the_first_format)
-{
-    open_node(FORMAT_FIRST);
-    send_request("POST /events/a", KEY);
-    expect_answer("501", "`weir cluster upgrade`; with ?once=no");
-    send_request("POST /events/a?expect=any", KEY);
-    expect_answer("501", "`weir cluster upgrade`\"");
-    send_request("POST /events/a?once=no", KEY);
-    expect_answer("201", "\"cursor\"");
-    close_node();
-}
-END_TEST
-
 START_TEST(reads_only_after_the_barrier)
 {
-    open_node(FORMAT_NUMBERED);
+    open_node();
     send_request("GET /namespaces?linearizable", "Accept: application/json\r\n");
     ck_assert(leader_request()->is_barrier);
     native_pull(&client);
@@ -246,7 +232,7 @@ END_TEST
 
 START_TEST(calls_no_cursor_foreign_before_it_has_joined)
 {
-    open_node(FORMAT_NUMBERED);
+    open_node();
     send_request("GET /events?from=" FOREIGN_CURSOR, "");
     expect_answer("400", "urn:weir:other_cluster");
     atomic_store(&fixture.node->view.is_catching_up, true);
@@ -267,7 +253,6 @@ int main(void)
     suite_add(suite, tells_not_stored_from_unknown);
     suite_add(suite, refuses_wrong_requests);
     suite_add(suite, a_stored_reset_is_not_reported_as_refused);
-    suite_add(suite, names_the_upgrade_in_the_first_format);
     suite_add(suite, reads_only_after_the_barrier);
     suite_add(suite, calls_no_cursor_foreign_before_it_has_joined);
     return check_main(suite);
