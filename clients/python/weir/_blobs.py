@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Any, BinaryIO
 
 from ._cluster import Cluster
-from ._errors import BadBlob, BadRequest, Denied, NotFound, VersionConflict
+from ._errors import BadBlob, BadRequest, NotFound, VersionConflict
 from ._events import Event
 from ._http import Request
 from ._producing import store
@@ -81,20 +81,9 @@ async def _readable_copy(cluster: Cluster, name: str, linearizable: bool) -> _Co
 
 
 async def _has_policy(cluster: Cluster, name: str) -> bool:
-    namespace = f"/blobs/{name}"
-
-    async def patterns(query: dict[str, object]) -> list[str]:
-        request = Request("GET", "/retention", query, headers={"Accept": "application/json"})
-        return [policy["pattern"] for policy in (await cluster.call(request))["policies"]]
-
-    try:
-        try:
-            return bool(await patterns({"namespace": namespace}))
-        except BadRequest:  # a node of 0.3.0 only lists all policies
-            prefixes = [re.split(r"[*?[{\\]", pattern)[0] for pattern in await patterns({})]
-            return namespace.startswith(tuple(prefixes))
-    except Denied:
-        return True  # a node of 0.3.0 does not tell a token with few rights
+    query = {"namespace": f"/blobs/{name}"}
+    request = Request("GET", "/retention", query, headers={"Accept": "application/json"})
+    return bool((await cluster.call(request))["policies"])
 
 
 def _number(part: Event, key: str) -> int:

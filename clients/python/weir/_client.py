@@ -120,7 +120,7 @@ class AsyncWeir(Managing):
             raise ValueError("max_connections must be a whole number, at least 1")
         credentials = Credentials(self._runtime, token, seconds_of(timeout))
         nodes = [Node(self._runtime, url, credentials, tls, max_connections) for url in urls]
-        self._cluster = Cluster(self._runtime, nodes, Identity(nodes, cluster), seconds_of(timeout))
+        self._cluster = Cluster(self._runtime, nodes, Identity(cluster), seconds_of(timeout))
         self._sharing = Sharing(self._cluster)
 
     async def __aenter__(self) -> Self:
@@ -234,14 +234,14 @@ class AsyncWeir(Managing):
         """Returns the waiting timer with this id, or raises NotFound."""
         query = {"wait-for": wait_for, "linearizable": linearizable}
         request = Request("GET", timer_path(id), query)
-        return Timer(await self._cluster.call_new_path(request))
+        return Timer(await self._cluster.call(request))
 
     async def cancel_timer(self, id: str) -> bool:
         """Returns True if the timer never fires, and False if it has fired or is unknown.
 
         After an error the timer may be cancelled. It is safe to call again.
         """
-        answer = await self._cluster.call_new_path(Request("DELETE", timer_path(id)))
+        answer = await self._cluster.call(Request("DELETE", timer_path(id)))
         return bool(answer["cancelled"])
 
     def consume(

@@ -13,11 +13,10 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from ._credentials import TOKEN_FAILURE
-from ._errors import Unavailable, UnknownOutcome, VersionConflict, WeirError
-from ._errors import error_of_answer, old_nodes_explained
+from ._errors import Unavailable, UnknownOutcome, VersionConflict, WeirError, error_of_answer
 from ._events import Attributes, contradictions
 from ._http import Exchange, Node, Request
-from ._identity import HEADER, Identity, WrongCluster
+from ._identity import Identity, WrongCluster
 from ._pool import Ticket
 from ._runtime import Runtime
 
@@ -131,7 +130,7 @@ class Cluster:
         try:
             exchange = Exchange(node, await node.connect(seconds), seconds)
             with contextlib.closing(exchange):
-                await exchange.start(self.identity.named(request, node))
+                await exchange.start(self.identity.named(request))
                 await exchange.read_all()
         except OSError as error:
             if isinstance(error, TimeoutError):
@@ -142,11 +141,6 @@ class Cluster:
     async def call(self, request: Request, timeout: float | None = None) -> Any:
         """Sends a request that is safe to repeat, and returns its JSON, or the first line of it."""
         return await Attempts(self, timeout or self.timeout).call(request)
-
-    async def call_new_path(self, request: Request) -> Any:
-        """Like `call`, for a path that nodes up to 1.1.0 lack."""
-        with old_nodes_explained():
-            return await self.call(request)
 
 
 class TokenWait(enum.Enum):
@@ -373,14 +367,14 @@ class Attempts:
         has_choice = len(cluster.nodes) > max(self._count, 1)
         tcp_seconds = CONNECT_SECONDS_MAX if has_choice else math.inf
         try:
-            connection = await identity.connect(node, self.silence, tcp_seconds)
+            connection = node.take_idle() or await node.connect(self.silence, tcp_seconds)
         except OSError as error:
             raise _Failure(node, error, False) from None
         # Without a second attempt, there is no reason to save time.
         seconds = self._wait + (self._timeout if once else self.silence)
         seconds += min(len(request.body) / UPLOAD_BYTES_PER_SECOND, self.silence / 2)
         exchange = Exchange(node, connection, seconds)
-        sent, token_serial = identity.named(request, node), credentials.serial
+        sent, token_serial = identity.named(request), credentials.serial
         try:
             answer = await _perform(exchange, identity, sent, streams)
             if request.method == "POST":  # the package has its own warning about a selection
@@ -395,8 +389,6 @@ class Attempts:
             if credentials.may_have_expired(error) and error.status not in self._denials:
                 self._denials.add(error.status)
                 raise _Failure(node, None, False) from None
-            if error.status == 501 and not exchange.cluster and HEADER in sent.headers:
-                raise _Failure(node, await self._meet_old_node(node), False) from None
             if error.type == "wrong_cluster":
                 raise _Failure(node, WrongCluster(error.detail), False) from None
             if error.status == 429:
@@ -411,20 +403,11 @@ class Attempts:
                 raise
             raise _Failure(node, error, True) from None
 
-    async def _meet_old_node(self, node: Node) -> OSError | None:
-        try:
-            await self._cluster.identity.compare_status(node, self.silence)
-        except OSError as error:
-            return error
-        return None
-
 
 async def _perform(exchange: Exchange, identity: Identity, request: Request, streams: bool) -> Any:
     try:
         await exchange.start(request)
         identity.note_answer(exchange)
-        if not exchange.cluster and exchange.status < 300:
-            await identity.learn_from_status(exchange.node, exchange.seconds)
         if streams and exchange.status == 200:
             return None
         body = await exchange.read_all()

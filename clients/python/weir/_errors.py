@@ -3,10 +3,8 @@
 No other module looks into the text of a node's error.
 """
 
-import contextlib
 import json
 import re
-from collections.abc import Iterator
 from typing import Any
 
 from ._events import Event, Produced, name_of
@@ -127,44 +125,6 @@ _CLASSES: dict[int, type[WeirError]] = {
 }
 
 
-# Nodes up to 1.1.0 send no detail code. Their texts begin with these words.
-_RELEASED_TEXTS = {
-    "this node needs a token": "needs_token",
-    "this token is not valid here": "unknown_token",
-    "unknown parameter '": "unknown_parameter",
-}
-
-# Their refusals of timers, and of the newer options of queues.
-_TOO_OLD = re.compile(
-    r"""unknown (parameter '(delay|at|attr-any|paused|rate)'|key "(delay|at|cancel)")"""
-)
-
-
-def _too_old(cause: str, status: int | None) -> WeirError:
-    detail = f"this node is too old for this call ({cause}): upgrade weir on all nodes"
-    return WeirError(detail, status, "needs_upgrade")
-
-
-@contextlib.contextmanager
-def old_nodes_explained() -> Iterator[None]:
-    """Tells a path that the node lacks from a missing timer or subscription."""
-    try:
-        yield
-    except NotFound as error:
-        if error.detail.startswith("there is nothing at this path"):
-            raise _too_old("unknown path", error.status) from error
-        raise
-
-
-def _detail_code_of(problem: dict[str, Any]) -> str | None:
-    if "detail_code" in problem:
-        return str(problem["detail_code"])
-    if problem.get("maybe"):
-        return "maybe_gone"
-    text = str(problem["detail"])
-    return next((code for start, code in _RELEASED_TEXTS.items() if text.startswith(start)), None)
-
-
 def _gone_at_node(problem: dict[str, Any]) -> Gone:
     """Converts a problem document, or the error mark of a stream."""
     return _gone({**problem, "detail": f"{problem['detail']}. In Python, pass on_gone to go on"})
@@ -172,8 +132,8 @@ def _gone_at_node(problem: dict[str, Any]) -> Gone:
 
 def _gone(problem: dict[str, Any]) -> Gone:
     gone = Gone(problem["detail"], 410, "gone")
-    gone.detail_code = _detail_code_of(problem)
     gone.maybe = problem.get("maybe", False)
+    gone.detail_code = "maybe_gone" if gone.maybe else None
     gone.first_number = problem.get("first_number")
     gone.first_remaining_number = problem.get("first_remaining_number")
     return gone
@@ -220,7 +180,7 @@ def error_of_mark(mark: dict[str, Any]) -> WeirError:
     """Converts the error mark of a stream."""
     kind = mark["type"].removeprefix("urn:weir:")
     error = _gone_at_node(mark) if kind == "gone" else WeirError(mark["detail"], None, kind)
-    error.detail_code = _detail_code_of(mark)
+    error.detail_code = mark.get("detail_code")
     return error
 
 
@@ -232,7 +192,7 @@ def error_of_answer(status: int, body: bytes) -> WeirError:
     except (ValueError, KeyError, TypeError, AttributeError):
         return WeirError(f"HTTP status {status}, and not from weir: {body[:200]!r}", status)
     error = _error_of_problem(problem, detail, status, kind)
-    error.detail_code = _detail_code_of(problem)
+    error.detail_code = problem.get("detail_code")
     error.part = problem.get("part")
     if problem.get("namespace"):
         error.namespace = name_of(problem["namespace"])
@@ -240,8 +200,11 @@ def error_of_answer(status: int, body: bytes) -> WeirError:
 
 
 def _error_of_problem(problem: dict[str, Any], detail: str, status: int, kind: str) -> WeirError:
-    if status == 400 and "detail_code" not in problem and (unknown := _TOO_OLD.search(detail)):
-        return _too_old(unknown[0], status)
+    if status == 404 and str(detail).startswith("there is nothing at this path"):
+        # This is not a missing event or subscription, but the node has no detail code to say so.
+        cause = "this node is too old for this call (unknown path)"
+        remedy = "upgrade weir on all nodes, or check the URL"
+        return WeirError(f"{cause}: {remedy}", status, "needs_upgrade")
     if kind == "version_conflict":
         conflict = VersionConflict(detail, status, kind)
         conflict.version, conflict.expectation = problem["version"], problem["expectation"]

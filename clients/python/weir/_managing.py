@@ -183,7 +183,7 @@ def _rights(
     lists: Mapping[str, str | Iterable[str]], flags: Mapping[str, bool], literal: bool
 ) -> dict[str, object]:
     listed = {right: _listed(names) for right, names in lists.items()}
-    return {**listed, **flags, "literal": literal or None}  # nodes of 1.0.0 refuse even false
+    return {**listed, **flags, "literal": literal}
 
 
 def _expiry_text(expires: Expiry) -> str | None:

@@ -188,8 +188,8 @@ class Processor:
         try:
             while True:
                 await self._catch_up()
-                is_old = time.monotonic() >= self._stored_at + REFRESH_SECONDS
-                if self._batch.events or self._batch.has_notice or is_old or not self._version:
+                is_stale = time.monotonic() >= self._stored_at + REFRESH_SECONDS
+                if self._batch.events or self._batch.has_notice or is_stale or not self._version:
                     await self._commit()
                 if time.monotonic() >= (end := self._handled_at + self._idle):
                     return await self._finish()

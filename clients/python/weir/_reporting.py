@@ -106,21 +106,16 @@ class Reporter:
             log.debug("cannot report for the bookmark %s: %s", self._name, error)
 
     async def _report(self, reason: str | None) -> bool:
-        """Returns False if the bookmark does not exist, or if the node is too old to tell."""
+        """Returns False if the bookmark does not exist."""
         body = json.dumps({"reason": reason, "ended": reason is not None}).encode()
         request = Request("POST", f"/followers/{self._name}/report", body=body)
         try:
             self._interval = (await self._cluster.call(request))["report_every_ms"] / 1000
         except NotFound:
             return False
-        except WeirError as error:
-            if error.status != 501:  # an old coordinator takes no reports, but counts the lag
-                raise
         return True
 
     async def _create(self) -> bool:
-        # This fails on an old node, which would take the bookmark for a neglected work queue.
-        await self._cluster.call(Request("GET", "/followers", {"limit": 1}))
         query = self._definition | {"from": self._cursor()}
         await self._cluster.call(Request("PUT", f"/subscriptions/{self._name}", query))
         return True

@@ -32,7 +32,7 @@ class TimerPages:
 
     async def next(self) -> Timer | None:
         while not self._timers and self._has_more:
-            page = await self._cluster.call_new_path(Request("GET", "/timers", self._query))
+            page = await self._cluster.call(Request("GET", "/timers", self._query))
             self._timers.extend(map(Timer, page["timers"]))
             self._query["from"] = page["next"]
             self._has_more = page["next"] is not None

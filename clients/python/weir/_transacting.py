@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any
 
 from ._cluster import Attempts, Cluster, log
-from ._errors import NotFound, WeirError
+from ._errors import WeirError
 from ._events import Duration, Expect, check_batch, due_of, encode_events, timer_members, to_json
 from ._http import JSON_LINES, Request
 from ._producing import key_header
@@ -170,14 +170,10 @@ async def commit(
     """
     request = Request("POST", "/transactions", {}, b"".join(lines), JSON_LINES | key_header(key))
     attempts = Attempts(cluster, cluster.timeout, is_optional=is_optional)
-    try:
-        if stores:
-            _, answer = await attempts.produce(request, key, only_trims=key is None)
-        else:
-            answer = await attempts.call(request)
-    except NotFound as error:
-        detail = "this node is too old for transactions: upgrade weir on all nodes"
-        raise WeirError(detail, error.status, "needs_upgrade") from error
+    if stores:
+        _, answer = await attempts.produce(request, key, only_trims=key is None)
+    else:
+        answer = await attempts.call(request)
     if answer.get("mixed"):
         cluster.warn_of_plain(_plain_namespaces(request.body))
     elif "remark" in answer:

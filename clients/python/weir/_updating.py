@@ -87,7 +87,7 @@ class History:
                 raise
             has_history = bool(self._events) or (gone.first_number or 0) > self._version + 1
             raise gone_in_update(self._namespace, gone, has_history) from None
-        self._version = max(self._version, reported)  # older nodes do not name the missing numbers
+        self._version = max(self._version, reported)  # a notice may lack the missing numbers
         return tuple(self._events), self._version
 
     def _note(self, removal: Removal) -> None:

@@ -13,7 +13,7 @@ from urllib.parse import quote
 
 from ._cluster import Attempts, Cluster, TokenWait, log
 from ._credentials import TOKEN_FAILURE
-from ._errors import Denied, LeaseLost, Unavailable, WeirError, old_nodes_explained
+from ._errors import Denied, LeaseLost, Unavailable, WeirError
 from ._events import (
     Attributes,
     Duration,
@@ -128,8 +128,7 @@ class AsyncJob(LeasedEvent):
 
     async def park(self, reason: str | None = None) -> None:
         """Gives up a hopeless job: it is parked with `reason`, whatever attempts it has left."""
-        with old_nodes_explained():
-            await self._settle("park", reason=_shortened(reason))
+        await self._settle("park", reason=_shortened(reason))
 
     async def reply(
         self,
@@ -255,7 +254,7 @@ class Worker:
         """Tells the cluster that the run has ended as planned, or it would call it silent."""
         path = f"/followers/{quote(self.name, safe='')}/report"
         request = Request("POST", path, {"ended": "true"}, is_for_worker=True)
-        with contextlib.suppress(WeirError):  # older nodes take no such report
+        with contextlib.suppress(WeirError):  # the work is done, whatever becomes of the report
             await Attempts(self.cluster, CLOSE_SECONDS, is_optional=True).call(request)
 
     def _expire(self, job: AsyncJob, seconds: float) -> Awaitable[None]:
@@ -298,8 +297,7 @@ class Worker:
             await self._tell("return", leases=list(leases))
 
     async def _tell(self, verb: str, **options: object) -> None:
-        # If this fails, the leases end by themselves. That includes nodes up to 0.3.0, which have
-        # no `return`; a nack in its place could park the jobs.
+        # If this fails, the leases end by themselves.
         try:
             await self._send(verb, CLOSE_SECONDS, outwaits_429=False, **options)
         except LeaseLost:

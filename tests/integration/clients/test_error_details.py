@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Errors have details for programs, and keep the words that released clients search for."""
+"""Errors have details for programs, and texts for people."""
 
 import json
 import os
@@ -28,19 +28,17 @@ def last_error(connection):
 
 def expect_error(reply, code, detail, words):
     expect_equal([reply[3], *reply[5:]], [code, None, detail] if detail else [code], str(reply))
-    expect(re.search(words, reply[4]), f"released clients search for {words!r}", reply)
+    expect(re.search(words, reply[4]), f"the text lacks {words!r}", reply)
 
 
 def expect_problem(answer, code, words):
-    """Also reads the answer as the Python package does, with and without its detail code."""
+    """Also reads the answer as the Python package does, which must not need the text."""
     problem = answer.json()
     expect_equal(problem.get("detail_code"), code, str(problem))
-    expect(re.search(words, problem["detail"]), f"released clients search for {words!r}", problem)
+    expect(re.search(words, problem["detail"]), f"the text lacks {words!r}", problem)
     reworded = problem | {"detail": "other words"}
-    released = {key: value for key, value in problem.items() if key != "detail_code"}
-    for each in (reworded, released):
-        error = error_of_answer(problem["status"], json.dumps(each).encode())
-        expect_equal(error.detail_code, code, str(each))
+    error = error_of_answer(problem["status"], json.dumps(reworded).encode())
+    expect_equal(error.detail_code, code, str(reworded))
 
 
 @test

@@ -1,10 +1,6 @@
 #!/usr/bin/env python3
 """Transactions of the packages in clients/."""
 
-import http.server
-import threading
-import types
-
 from harness.answer_cutter import AnswerCutter
 from harness.package_client import Client, numbers, scenario, texts
 from harness.weir_test import Server, expect, expect_equal, main
@@ -98,26 +94,6 @@ def names_a_part_that_is_bad_or_lacks_a_right(folder, package):
     for error, bad in (("Denied", part("/b", "x")), ("BadRequest", part("/a", expect="some"))):
         expect_equal(client.fails(error, "transact", parts=[part("/a", "x"), bad])["part"], 1)
     expect_equal(node.events("-n", "/*"), [], "events")
-
-
-@scenario
-def advises_to_upgrade_a_node_without_transactions(_, package):
-    class OldNode(http.server.BaseHTTPRequestHandler):
-        def do_POST(self):
-            self.rfile.read(int(self.headers["Content-Length"]))
-            self.send_response(404)
-            self.end_headers()
-            self.wfile.write(b'{"type":"urn:weir:not_found","detail":"there is no such path"}')
-
-        def log_message(self, *_):
-            pass
-
-    with http.server.HTTPServer(("127.0.0.1", 0), OldNode) as old:
-        threading.Thread(target=old.serve_forever, args=(0.05,), daemon=True).start()
-        client = Client(package, types.SimpleNamespace(port=old.server_port))
-        error = client.fails("WeirError", "transact", parts=[part("/a", "x")])
-        expect("upgrade" in error["detail"], "the error has no advice", error)
-        old.shutdown()
 
 
 main()

@@ -191,7 +191,7 @@ def loops_leave_the_signal_handlers_as_they_were(folder):
 
 
 @test
-def at_a_node_without_return_the_lease_ends_by_itself(folder):
+def after_a_failed_return_the_lease_ends_by_itself(folder):
     _, client = start(folder, "a", attempts=1, ack_wait=1)
 
     def change(request):
