@@ -148,25 +148,8 @@ async function findReadable(nodes, name, options) {
 
 /** @param {Nodes} nodes @param {string} name @param {AbortSignal} [signal] */
 async function hasPolicy(nodes, name, signal) {
-  const namespace = `/blobs/${name}`;
-  /** @type {(target: string) => Promise<{ pattern: string }[]>} */
-  const list = async (target) =>
-    (await nodes.call(target, { accept: "application/json", signal })).json.policies;
-  try {
-    const policies = await list(`/retention?namespace=${namespace}`).catch(async (error) => {
-      if (!(error instanceof WeirError && error.status === 400)) {
-        throw error;
-      }
-      const all = await list("/retention"); // a node of 0.3.0 only lists all policies
-      return all.filter(({ pattern }) => namespace.startsWith(pattern.split(/[*?[{\\]/)[0]));
-    });
-    return policies.length > 0;
-  } catch (error) {
-    if (error instanceof WeirError && error.status === 403) {
-      return true; // a node of 0.3.0 does not tell a token with few rights
-    }
-    throw error;
-  }
+  const call = { accept: "application/json", signal };
+  return (await nodes.call(`/retention?namespace=/blobs/${name}`, call)).json.policies.length > 0;
 }
 
 /**

@@ -152,15 +152,6 @@ const CLASS_OF_TYPE = new Map([
   ["lease_lost", LeaseLost],
 ]);
 
-// Nodes up to 1.1.0 send no detail code. Their texts begin with these words.
-const RELEASED_TEXTS = [
-  ["this node needs a token", "needs_token"], ["this token is not valid here", "unknown_token"],
-  ["unknown parameter '", "unknown_parameter"],
-];
-
-// Their refusals of timers, and of the newer options of queues.
-const TOO_OLD = /unknown (parameter '(delay|at|attr-any|paused|rate)'|key "(delay|at|cancel)")/;
-
 /**
  * Returns true if the connection ended during the handshake of TLS. Node.js has no code for that.
  * @param {any} cause
@@ -168,30 +159,16 @@ const TOO_OLD = /unknown (parameter '(delay|at|attr-any|paused|rate)'|key "(dela
 export const isCutHandshake = (cause) =>
   /before secure TLS connection was established/.test(cause?.message);
 
-/** @param {string} cause @param {object} details */
-const tooOld = (cause, details) =>
-  new WeirError(`this node is too old for this call (${cause}): upgrade weir on all nodes`,
-    { ...details, type: "needs_upgrade" });
-
-/**
- * Throws the error, after telling a path that the node lacks from a missing timer or subscription.
- * @param {unknown} error @returns {never}
- */
-export function explainOldNode(error) {
-  if (error instanceof NotFound && error.message.startsWith("there is nothing at this path")) {
-    throw tooOld("unknown path", { status: error.status, cause: error });
-  }
-  throw error;
-}
-
 /**
  * Returns the error for a problem document, or for the error mark of a stream.
  * @param {any} problem @param {number} [status]
  */
 export function errorOfProblem(problem, status) {
-  const unknown = status === 400 && !problem.detail_code && TOO_OLD.exec(problem.detail);
-  if (unknown) {
-    return tooOld(unknown[0], { ...problem, status });
+  if (status === 404 && String(problem.detail).startsWith("there is nothing at this path")) {
+    // This is not a missing event or subscription, but the node has no detail code to say so.
+    const message = "this node is too old for this call (unknown path): " +
+      "upgrade weir on all nodes, or check the URL";
+    return new WeirError(message, { status, type: "needs_upgrade" });
   }
   const type = problem.type?.replace("urn:weir:", "");
   const fallback = status === undefined || status >= 500 ? Unavailable : WeirError;
@@ -199,8 +176,7 @@ export function errorOfProblem(problem, status) {
   const message = type === "gone"
     ? `${problem.detail}. In JavaScript, pass onGone to go on`
     : problem.detail;
-  const released = RELEASED_TEXTS.find(([start]) => String(problem.detail).startsWith(start));
-  return new Class(message, { detail_code: released?.[1], ...problem, status, type });
+  return new Class(message, { ...problem, status, type });
 }
 
 /**

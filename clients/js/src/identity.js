@@ -1,12 +1,11 @@
 // Keeps a client in its own cluster, also if another cluster takes over one of its addresses.
 //
-// A node names its cluster in each answer, and refuses a request that names another. Versions up to
-// 1.0.0 refuse the header itself, so the client compares their /status. fetch hides its
-// connections, so a comparison counts for a second.
+// A node names its cluster in each answer, and refuses a request that names another.
 //
-// A page of another origin compares the /status too, unless the uuid was given. A proxy may answer
-// its preflights with a list that lacks the header, and the page could not tell that refusal from a
-// lost answer.
+// A page of another origin compares the node's /status instead, unless the uuid was given. A proxy
+// may answer its preflights with a list that lacks the header, and the page could not tell that
+// refusal from a lost answer. fetch hides its connections, so a comparison counts for a second. If
+// the proxy also hides the header of the answers, the page learns its cluster from /status.
 //
 // Each write also names the client's last id in that cluster, so that any node keeps their order. A
 // page of another origin first tries that header on /status, where a refusal does no harm.
@@ -30,12 +29,11 @@ const isCrossOrigin = (url) =>
 
 export class Identity {
   #uuid;
-  #urls;
   #patience;
   /** The URLs that never get the header, because of CORS. */
   #crossOriginNodes;
-  /** @type {Set<string>} */
-  #oldNodes = new Set();
+  /** @type {Set<string>} The URLs whose /status has named no cluster. */
+  #unnamedNodes = new Set();
   /** @type {Map<string, number>} Until when the last comparison counts for each URL. */
   #trustedUntil = new Map();
   /** @type {Map<string, Promise<Status>>} */
@@ -50,7 +48,6 @@ export class Identity {
       throw new TypeError("cluster is the uuid of a cluster, which weir status shows");
     }
     this.#uuid = given?.toLowerCase();
-    this.#urls = urls;
     this.#patience = patience;
     this.#crossOriginNodes = new Set(given ? [] : urls.filter(isCrossOrigin));
     this.#trialAt = new Map(urls.filter(isCrossOrigin).map((url) => [url, 0]));
@@ -64,7 +61,8 @@ export class Identity {
   async start(exchange, target, init) {
     const { url } = exchange;
     const headers = Object.assign({}, init.headers); // V8 is slow to extend a spread object
-    if (this.#uuid && !this.#oldNodes.has(url) && !this.#crossOriginNodes.has(url)) {
+    const usesStatus = this.#crossOriginNodes.has(url);
+    if (this.#uuid && !usesStatus) {
       headers[HEADER] = this.#uuid;
     } else if (this.#uuid && (this.#trustedUntil.get(url) ?? 0) <= performance.now()) {
       await this.#compareStatus(exchange, init);
@@ -81,11 +79,6 @@ export class Identity {
     try {
       status = await exchange.start(target, { method: init.method, body: init.body, headers });
     } catch (/** @type {any} */ error) {
-      if (error.status === 501 && !exchange.cluster && HEADER in headers) {
-        this.#oldNodes.add(url);
-        this.distrust(url);
-        return this.start(exchange, target, init);
-      }
       // A refused token may mean a foreign node.
       if (![401, 403, 421].includes(error.status)) {
         this.#noteAnswer(exchange);
@@ -93,7 +86,7 @@ export class Identity {
       throw error;
     }
     this.#noteAnswer(exchange);
-    if (!exchange.cluster && !this.#uuid && !this.#oldNodes.has(url)) {
+    if (usesStatus && !exchange.cluster && !this.#uuid && !this.#unnamedNodes.has(url)) {
       await this.#learnFromStatus(exchange, init);
     }
     return status;
@@ -106,11 +99,7 @@ export class Identity {
 
   /** @param {Exchange} exchange */
   #noteAnswer({ url, cluster, lastId }) {
-    if (!cluster) {
-      return;
-    }
-    this.#oldNodes.delete(url);
-    if (cluster === "none") {
+    if (!cluster || cluster === "none") {
       return;
     }
     if ((this.#uuid ??= cluster) !== cluster) {
@@ -157,9 +146,8 @@ export class Identity {
     const status = await this.#askStatus(exchange, init).catch(() => undefined);
     if (status?.cluster && !status.isEmpty) { // an empty node may join another cluster
       this.#uuid ??= status.cluster;
-      this.#urls.forEach((url) => this.#oldNodes.add(url));
     } else if (status && !status.cluster) {
-      this.#oldNodes.add(exchange.url);
+      this.#unnamedNodes.add(exchange.url);
     }
   }
 
@@ -180,7 +168,7 @@ export class Identity {
     })).catch((failure) => ({ failure })).finally(() => waiter.close());
     signal?.throwIfAborted();
     // A proxy need not let a page read this path. Only silence shows that the node has failed.
-    if (status.failure && (isSilence(status.failure) || !this.#crossOriginNodes.has(url))) {
+    if (status.failure && isSilence(status.failure)) {
       throw Object.assign(status.failure, { isUnsent: true });
     }
     return status;
@@ -188,7 +176,7 @@ export class Identity {
 }
 
 /**
- * The cluster is undefined if an old node refuses the token. It then refuses other requests too.
+ * The cluster is undefined if the page can read neither the status nor the header of a refusal.
  * @param {Exchange} exchange @param {Init} init @param {Record<string, string>} [extra]
  * @returns {Promise<Status>}
  */

@@ -219,8 +219,8 @@ export class Processor {
     try {
       while (true) {
         await this.#catchUp();
-        const isOld = performance.now() >= this.#storedAt + REFRESH_MS;
-        if (this.#batch.events > 0 || this.#batch.hasNotice || isOld || this.#version === 0) {
+        const isStale = performance.now() >= this.#storedAt + REFRESH_MS;
+        if (this.#batch.events > 0 || this.#batch.hasNotice || isStale || this.#version === 0) {
           await this.#commit();
         }
         const end = this.#handledAt + this.idle;

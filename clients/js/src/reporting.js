@@ -127,7 +127,7 @@ export class Reporter {
   }
 
   /**
-   * Returns false if the bookmark does not exist, or if the node is too old to tell.
+   * Returns false if the bookmark does not exist.
    * @param {string | null} reason
    */
   async #report(reason) {
@@ -135,13 +135,11 @@ export class Reporter {
     try {
       const row = await this.#call("POST", `/followers/${this.name}/report`, body);
       this.#interval = row.report_every_ms || INTERVAL_MS;
-    } catch (/** @type {any} */ error) {
+    } catch (error) {
       if (error instanceof NotFound) {
         return false;
       }
-      if (error.status !== 501) { // an old coordinator takes no reports, but counts the lag
-        throw error;
-      }
+      throw error;
     }
     return true;
   }
@@ -156,8 +154,6 @@ export class Reporter {
   }
 
   async #create() {
-    // This fails on an old node, which would take the bookmark for a neglected work queue.
-    await this.#call("GET", "/followers?limit=1");
     await this.#put(this.cursor());
     return true;
   }

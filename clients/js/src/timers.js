@@ -1,6 +1,5 @@
 // Lists, shows and cancels timers.
 
-import { explainOldNode } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { checkOptions, checkText, withParameters } from "./options.js";
 
@@ -34,7 +33,7 @@ async function read(nodes, target, options) {
   checkOptions(options, "waitFor linearizable signal");
   const { waitFor, linearizable, signal } = options;
   const whole = withParameters(target, { "wait-for": waitFor, linearizable });
-  return (await nodes.call(whole, { signal }).catch(explainOldNode)).json;
+  return (await nodes.call(whole, { signal })).json;
 }
 
 /** @param {Nodes} nodes @param {string | undefined} pattern @param {ReadOptions} options */
@@ -60,5 +59,5 @@ export async function showTimer(nodes, id, options) {
 export async function cancelTimer(nodes, id, options) {
   checkOptions(options, "signal");
   const call = { method: "DELETE", ...options };
-  return (await nodes.call(timerTarget(id), call).catch(explainOldNode)).json.cancelled;
+  return (await nodes.call(timerTarget(id), call)).json.cancelled;
 }

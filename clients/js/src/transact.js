@@ -2,7 +2,7 @@
 
 import { bytesOfText } from "./bytes.js";
 import { randomKey } from "./crypto.js";
-import { NotFound, WeirError } from "./errors.js";
+import { WeirError } from "./errors.js";
 import { checkOptions, checkText, timerMembers } from "./options.js";
 import { BasePart, JSON_LINES, checkBatch, dueOf, encodeEvents } from "./produce.js";
 
@@ -150,23 +150,15 @@ function warnOfCancelled(nodes, lines, results) {
 export async function commit(nodes, lines, options) {
   const body = bytesOfText(lines.join(""));
   const call = { method: "POST", type: JSON_LINES, body, ...options };
-  try {
-    const { json } = await nodes.call("/transactions", call);
-    if (json.mixed) {
-      nodes.warnOfPlain(plainNamespaces(lines));
-    }
-    const committed = committedOf(json);
-    if (committed.repeated) {
-      warnOfCancelled(nodes, lines, committed.parts);
-    }
-    return committed;
-  } catch (error) {
-    if (error instanceof NotFound) {
-      const message = "this node is too old for transactions: upgrade weir on all nodes";
-      throw new WeirError(message, { status: error.status, type: "needs_upgrade", cause: error });
-    }
-    throw error;
+  const { json } = await nodes.call("/transactions", call);
+  if (json.mixed) {
+    nodes.warnOfPlain(plainNamespaces(lines));
   }
+  const committed = committedOf(json);
+  if (committed.repeated) {
+    warnOfCancelled(nodes, lines, committed.parts);
+  }
+  return committed;
 }
 
 /**

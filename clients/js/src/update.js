@@ -88,7 +88,7 @@ export async function update(nodes, namespace, decide, options) {
         ? goneInUpdate(namespace, error, options.fromNumber ?? 1)
         : error;
     }
-    version = Math.max(version, reported); // older nodes do not name the missing numbers
+    version = Math.max(version, reported); // a notice may lack the missing numbers
     return { state: [...events], version };
   };
   return appendDecided(nodes, namespace, read, decide, options);

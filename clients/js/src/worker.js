@@ -4,7 +4,7 @@
 import { shorten } from "./bytes.js";
 import { TOKEN_FAILURE } from "./credentials.js";
 import { randomKey } from "./crypto.js";
-import { LeaseLost, Park, WeirError, explainOldNode } from "./errors.js";
+import { LeaseLost, Park, WeirError } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { checkOptions, checkTimeout, duration, subscriptionTarget } from "./options.js";
 import { produce } from "./produce.js";
@@ -100,7 +100,7 @@ class Leases {
   async reportEnd(signal) {
     const target = `/followers/${encodeURIComponent(this.subscription)}/report?ended=true`;
     const call = { method: "POST", isUnpooled: true, isOptional: true, signal };
-    await this.nodes.call(target, call).catch(() => {}); // older nodes take no such report
+    await this.nodes.call(target, call).catch(() => {}); // the work is done in any case
   }
 
   /**
@@ -181,10 +181,7 @@ class Leases {
     }
   }
 
-  /**
-   * Ends the batch, and gives its unsettled jobs back without an attempt. Nodes up to 0.3.0 refuse
-   * that; a nack in its place could park the jobs.
-   */
+  /** Ends the batch, and gives its unsettled jobs back without an attempt. */
   async end() {
     this.hasEnded = true;
     this.#stopExtending();
@@ -274,7 +271,7 @@ class Job extends WeirEvent {
     this.#refuseLateResult();
     const reason = shortReason(options.reason);
     this.#isSettled = true;
-    await this.#leases.settle("park", this.#lease, { reason }).catch(explainOldNode);
+    await this.#leases.settle("park", this.#lease, { reason });
   }
 
   /** @type {import("../index.js").Job["reply"]} */

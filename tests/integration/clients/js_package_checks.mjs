@@ -57,14 +57,12 @@ async function losingOneAnswer(text) {
   return new Weir(await proxy((line) => (line.includes(text) && !losses++ ? 0 : Infinity)));
 }
 
-// Imitates a node of 1.0.0 and a token without --monitor. Returns the paths that were asked for.
-function imitateOldNode() {
+// Imitates a proxy that hides the headers of answers from a page, and a token without --monitor.
+// Returns the paths that were asked for.
+function hideHeaders() {
   const paths = [], realFetch = fetch;
   globalThis.fetch = async (target, init) => {
     paths.push(new URL(target).pathname);
-    if (new Headers(init.headers).has("If-Weir-Cluster")) {
-      return new Response("", { status: 501 });
-    }
     const answer = await realFetch(target, init);
     const text = (await answer.text()).replace(/"events":\d+,/, "");
     return new Response(text, { status: answer.status });
@@ -402,7 +400,7 @@ const checks = {
     assert.deepEqual([seen.join(" "), errors], ["0:1 0:1 0:1 0:1 1:1", ["the pool is closed"]]);
   },
 
-  async at_a_node_without_return_the_lease_ends_by_itself() {
+  async after_a_failed_return_the_lease_ends_by_itself() {
     await weir.subscribe("s", "/jobs", { attempts: 1, ackWait: 1000 });
     await weir.produce("/jobs", "x");
     const stop = new AbortController(), realFetch = globalThis.fetch;
@@ -633,19 +631,20 @@ const checks = {
     await assert.rejects(retries.after(foreign, urls[0]), /foreign/);
   },
 
-  async asks_an_old_node_for_its_status_once_for_many_calls() {
+  async a_page_that_sees_no_headers_asks_for_the_status_once_for_many_calls() {
     let now = 1;
     Object.defineProperty(performance, "now", { value: () => now });
-    const paths = imitateOldNode();
+    globalThis.origin = "https://shop.example";
+    const page = new Weir(url), paths = hideHeaders();
     const statusCount = () => paths.splice(0).filter((path) => path === "/status").length;
     for (let i = 0; i < 5; i++) {
-      await weir.produce("/a", i);
+      await page.produce("/a", i);
     }
     assert.ok(statusCount() <= 2);
     now += 5000;
     const controller = new AbortController();
-    const aborted = weir.produce("/a", "aborted", { signal: controller.signal });
-    const others = numbers(20).map((text) => weir.produce("/a", text));
+    const aborted = page.produce("/a", "aborted", { signal: controller.signal });
+    const others = numbers(20).map((text) => page.produce("/a", text));
     await new Promise(setImmediate);
     controller.abort();
     await assert.rejects(aborted, { name: "AbortError" });
@@ -896,14 +895,11 @@ const checks = {
     }
   },
 
-  async the_detail_code_is_sent_or_found_in_released_texts() {
+  async the_detail_code_does_not_depend_on_the_text() {
     for (const [problem, code] of [
       [{ detail: "this node needs a token", detail_code: "later" }, "later"],
-      [{ detail: "this node needs a token: send it" }, "needs_token"],
-      [{ detail: "this token is not valid here: ask" }, "unknown_token"],
-      [{ detail: "unknown parameter 'a'" }, "unknown_parameter"],
+      [{ detail: "this node needs a token: send it" }, undefined],
       [{ detail: "gone", maybe: true }, "maybe_gone"],
-      [{ detail: "no right" }, undefined],
     ]) {
       assert.equal(errorOfProblem({ type: "urn:weir:a", ...problem }, 400).detailCode, code);
     }
