@@ -242,7 +242,8 @@ func (c *call) attemptAt(ctx context.Context, n *node, r request, token string) 
 	if c.role != held {
 		n.expectAnswer()
 	}
-	x, err := c.client.startInCluster(ctx, &exchange{node: n, limits: c.limits()}, r, token)
+	x := &exchange{node: n, limits: c.limits()}
+	err := c.client.startInCluster(ctx, x, r, token)
 	if err == nil && x.response.StatusCode/100 == 2 {
 		c.warnings = x.response.Header.Values("Weir-Warning")
 		return x, nil

@@ -206,24 +206,6 @@ func TestPlainProduceOutlastsATokenThatExpiresDuringItsRequest(t *testing.T) {
 	is(t, err, nil)
 }
 
-func TestLegacyNodeIsComparedForEachConnection(t *testing.T) {
-	status := func(uuid string) http.HandlerFunc {
-		return answer(`{"cluster":{"uuid":"` + uuid + `"}}`)
-	}
-	node := inTurn(refuse(501, "not_implemented"), status(clusterID), status(clusterID), stored,
-		status("other"))
-	config := weir.Config{Cluster: clusterID}
-	client := connect(t, config, func(w http.ResponseWriter, r *http.Request) {
-		w.Header().Del("Weir-Cluster")
-		w.Header().Set("Connection", "close")
-		node(w, r)
-	})
-	for _, want := range []error{nil, weir.ErrUnavailable} {
-		_, err := client.Produce(background, "/a", nil)
-		is(t, err, want)
-	}
-}
-
 func TestReadByNumberResumesAndReportsAGapOnce(t *testing.T) {
 	const gap = `{"mark":"gone","names":"/a","first_number":2,"last_number":3}`
 	client := connect(t, weir.Config{}, answer(`{"id":"a","number":1,"cursor":"c1"}`, gap),
@@ -317,20 +299,4 @@ func TestAnswerWithoutAnIDIsNoSuccess(t *testing.T) {
 	client := connect(t, weir.Config{}, answer(`{"ok":true}`))
 	_, err := client.Produce(background, "/a", nil)
 	is(t, err, weir.ErrUnknownOutcome)
-}
-
-func TestOldClusterNamesTheRemedy(t *testing.T) {
-	oldNode := func(w http.ResponseWriter, _ *http.Request) {
-		w.WriteHeader(http.StatusBadRequest)
-		fmt.Fprint(w, `{"type":"urn:weir:bad_request","detail":"unknown parameter 'retry-delay'"}`)
-	}
-	client := connect(t, weir.Config{},
-		inTurn(oldNode, refuse(501, "needs_upgrade"), refuse(400, "bad_request"), refuse(405, "method")))
-	for _, isOld := range []bool{true, true, false} {
-		config := weir.SubscriptionConfig{Name: "s", Delivery: weir.Delivery{RetryDelay: time.Second}}
-		err := client.Subscribe(background, config)
-		equal(t, strings.Contains(fmt.Sprint(err), "NoDelay"), isOld)
-	}
-	err := client.UpdateSubscription(background, "s", weir.Delivery{Attempts: 1})
-	equal(t, strings.Contains(fmt.Sprint(err), "upgrade"), true)
 }

@@ -89,14 +89,10 @@ func TestErrorMarkKeepsItsCause(t *testing.T) {
 	}
 }
 
-func TestDetailCodeIsSentOrFoundInReleasedTexts(t *testing.T) {
+func TestDetailCodeDoesNotDependOnTheText(t *testing.T) {
 	for members, want := range map[string]string{
 		`"detail":"other words","detail_code":"unknown_token"`: "unknown_token",
-		`"detail":"this token is not valid here: ask"`:         "unknown_token",
-		`"detail":"this node needs a token: send it"`:          "needs_token",
-		`"detail":"unknown parameter 'a'"`:                     "unknown_parameter",
-		`"detail":"gone","maybe":true`:                         "maybe_gone",
-		`"detail":"no right"`:                                  "",
+		`"detail":"this token is not valid here: ask"`:         "",
 	} {
 		got := parseProblem(400, []byte(`{"type":"urn:weir:a",`+members+`}`)).DetailCode
 		if got != want {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -71,19 +70,14 @@ type APIError struct {
 
 	versionPassed bool // the namespace is beyond the expected version
 	lostLeases    []string
-	parameter     string // with "unknown_parameter"
-	tooOld        bool   // the status does not tell the cause
 	retryAfter    time.Duration
 }
 
 func (e *APIError) Error() string { return "weir: " + e.Detail }
 
 func (e *APIError) Unwrap() error {
-	if e.tooOld {
-		return nil
-	}
 	switch e.Type {
-	case "":
+	case "", "needs_upgrade":
 		return nil
 	case "version_conflict":
 		return ErrVersionConflict
@@ -127,7 +121,7 @@ func tooManyRequests(header http.Header) *APIError {
 // parseProblem converts an error answer, or the error mark of a read.
 func parseProblem(status int, body []byte) *APIError {
 	var p struct {
-		Type, Detail, Expectation, Parameter string
+		Type, Detail, Expectation string
 
 		DetailCode           string `json:"detail_code"`
 		Version              uint64
@@ -159,13 +153,12 @@ func parseProblem(status int, body []byte) *APIError {
 		FirstRemainingNumber: p.FirstRemainingNumber,
 		RestoredCursor:       p.RestoredCursor,
 		versionPassed:        p.Expectation == "too_low",
-		parameter:            p.Parameter,
 	}
-	if e.DetailCode == "" {
-		e.findDetailCode()
-		if unknown := unknownToOldNodes.FindString(e.Detail); unknown != "" {
-			e.explainOldNode(unknown)
-		}
+	if strings.HasPrefix(e.Detail, "there is nothing at this path") {
+		// This is not a missing event or subscription, but the node has no detail code to say so.
+		e.Type = "needs_upgrade"
+		e.Detail = "this node is too old for this call (unknown path): " +
+			"upgrade weir on all nodes, or check the URL"
 	}
 	if kind == "gone" {
 		e.Detail += ". In Go, set OnGone to go on"
@@ -174,39 +167,6 @@ func parseProblem(status int, body []byte) *APIError {
 		e.lostLeases = append(e.lostLeases, failed.Lease)
 	}
 	return e
-}
-
-// findDetailCode serves nodes up to 1.1.0, which send no detail code. No other file looks into the
-// text of a node's error.
-func (e *APIError) findDetailCode() {
-	name, isUnknown := strings.CutPrefix(e.Detail, "unknown parameter '")
-	switch {
-	case e.Maybe:
-		e.DetailCode = "maybe_gone"
-	case strings.HasPrefix(e.Detail, "this node needs a token"):
-		e.DetailCode = "needs_token"
-	case strings.HasPrefix(e.Detail, "this token is not valid here"):
-		e.DetailCode = "unknown_token"
-	case isUnknown:
-		e.DetailCode, e.parameter = "unknown_parameter", strings.TrimSuffix(name, "'")
-	}
-}
-
-// The refusals of nodes up to 1.1.0, which lack timers and the newer options of queues.
-var unknownToOldNodes = regexp.MustCompile(
-	`unknown (parameter '(delay|at|attr-any|paused|rate)'|key "(delay|at|cancel)")`)
-
-func (e *APIError) explainOldNode(cause string) {
-	e.Type, e.tooOld = "needs_upgrade", true
-	e.Detail = "this node is too old for this call (" + cause + "): upgrade weir on all nodes"
-}
-
-// explainUnknownPath tells a path that the node lacks from a missing timer or subscription.
-func explainUnknownPath(err error) error {
-	if e := refusalOf(err); strings.HasPrefix(e.Detail, "there is nothing at this path") {
-		e.explainOldNode("unknown path")
-	}
-	return err
 }
 
 // An UnknownOutcomeError reports a write that may have been stored, or may still be.

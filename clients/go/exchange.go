@@ -64,7 +64,6 @@ func (r request) header(token string) http.Header {
 type exchange struct {
 	node     *node
 	limits   limits
-	isProbe  bool // it has a connection of its own, whose cluster is not checked
 	sent     bool // the request may have reached the node
 	response *http.Response
 
@@ -97,9 +96,6 @@ func (x *exchange) start(ctx context.Context, r request, header http.Header) (er
 // deadlines are shorter than the handshakes would never get one.
 func (x *exchange) connect() (*connection, error) {
 	n, ctx, l := x.node, x.ctx, x.limits
-	if x.isProbe {
-		return dial(ctx, n.address, n.tls, l)
-	}
 	if c := n.idle.take(); c != nil {
 		return c, nil
 	}
@@ -107,7 +103,7 @@ func (x *exchange) connect() (*connection, error) {
 	done := make(chan error)
 	go func() {
 		var err error
-		c, err = n.open(context.WithoutCancel(ctx), l)
+		c, err = dial(context.WithoutCancel(ctx), n.address, n.tls, l)
 		select {
 		case done <- err:
 		case <-ctx.Done():
@@ -122,15 +118,6 @@ func (x *exchange) connect() (*connection, error) {
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-}
-
-func (n *node) open(ctx context.Context, l limits) (*connection, error) {
-	if n.legacy.Load() {
-		if err := n.checkStatus(ctx, n, l); err != nil {
-			return nil, err
-		}
-	}
-	return dial(ctx, n.address, n.tls, l)
 }
 
 // converse writes the request, and sets the response unless it fails.
@@ -245,7 +232,7 @@ func (x *exchange) Read(p []byte) (int, error) {
 	if err != io.EOF {
 		return n, x.cause(err)
 	}
-	if x.unwatch() && x.uploaded && !x.response.Close && !x.isProbe {
+	if x.unwatch() && x.uploaded && !x.response.Close {
 		x.node.idle.keep(x.connection)
 		x.connection = nil
 	}

@@ -47,10 +47,6 @@ type node struct {
 	signs       atomic.Uint64             // counts the ends of its silence
 
 	idle idleConnections
-
-	// See identity.go.
-	legacy      atomic.Bool
-	checkStatus func(context.Context, *node, limits) error
 }
 
 func (c *Client) newNode(address string, tlsConfig *tls.Config, places int) (*node, error) {
@@ -68,7 +64,7 @@ func (c *Client) newNode(address string, tlsConfig *tls.Config, places int) (*no
 		tlsConfig = cmp.Or(tlsConfig, &tls.Config{}).Clone()
 		tlsConfig.NextProtos = nil // the client speaks only HTTP/1.1
 	}
-	n := &node{url: strings.TrimRight(u.String(), "/"), tls: tlsConfig, checkStatus: c.checkStatus}
+	n := &node{url: strings.TrimRight(u.String(), "/"), tls: tlsConfig}
 	n.prefix = strings.TrimRight(u.EscapedPath(), "/")
 	if n.host, err = asciiHost(u); err != nil {
 		return nil, invalid("the URL of a node has an invalid host name")
@@ -131,7 +127,8 @@ func (c *Client) findBetterNode(ctx context.Context, reach *int, subscription st
 	r := request{method: http.MethodGet, path: "/readyz", query: query}
 	limit, timedOut := max(minProbeTime, time.Duration(c.probeTime.Load())), false
 	answersOK := func(n *node, r request, token string) bool {
-		x, err := c.startInCluster(ctx, &exchange{node: n, limits: uniformLimits(limit)}, r, token)
+		x := &exchange{node: n, limits: uniformLimits(limit)}
+		err := c.startInCluster(ctx, x, r, token)
 		x.Close()
 		timedOut = timedOut || isTimeout(err)
 		return err == nil && x.response.StatusCode == http.StatusOK

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net/http"
 	"net/url"
-	"strings"
 	"time"
 )
 
@@ -104,8 +103,6 @@ func subscriptionPath(name string) string {
 
 // Subscribe creates a durable subscription unless it exists, so a program can call it at each
 // start. It returns [ErrConflict] if the subscription has another definition.
-//
-// While a node runs weir 1.0.0, RetryDelay must be 0 or [NoDelay].
 func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error {
 	query := params{
 		"namespace": config.Patterns,
@@ -130,17 +127,13 @@ func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error
 	} else {
 		present, err = c.putSubscription(ctx, config.Name, query, config.Delivery)
 	}
-	switch refusal := refusalOf(err); {
+	switch {
 	case err == nil:
 		c.backoffs.remember(config.Name, config.Delivery)
 		return c.applyRate(ctx, config, cmp.Or(present.Rate, "none"))
-	case refusal.Type == "exists" && !config.Update:
+	case refusalOf(err).Type == "exists" && !config.Update:
 		return fmt.Errorf("%w; to change attempts, ack wait, concurrency or retry delays, "+
 			"pass SubscriptionConfig.Update", err)
-	case len(config.AnyAttributes) > 0: // only an upgrade helps with an old node
-	case strings.HasPrefix(refusal.parameter, "retry-delay"),
-		refusal.Type == "needs_upgrade" && config.Delivery.RetryDelay > 0:
-		return fmt.Errorf("%w; upgrade weir on all nodes, or set RetryDelay to 0 or weir.NoDelay", err)
 	}
 	return err
 }
@@ -194,7 +187,7 @@ func (c *Client) putSubscription(
 	ctx context.Context, name string, definition params, d Delivery,
 ) (present wireDelivery, err error) {
 	if d.RetryDelay == 0 || d.RetryDelay == NoDelay {
-		d.RetryDelay, d.RetryDelayMax = 0, 0 // the nodes' default, and older nodes refuse the names
+		d.RetryDelay, d.RetryDelayMax = 0, 0 // the nodes' default, which has no maximum
 	}
 	r := request{method: http.MethodPut, path: subscriptionPath(name), query: d.params()}
 	maps.Copy(r.query, definition)
@@ -275,10 +268,5 @@ func (c *Client) Subscription(ctx context.Context, name string) (SubscriptionSta
 
 func (c *Client) patchSubscription(ctx context.Context, name string, query params) error {
 	r := request{method: http.MethodPatch, path: subscriptionPath(name), query: query}
-	err := c.newCall(c.timeout).do(ctx, r, &struct{}{})
-	switch refusalOf(err).Status {
-	case http.StatusMethodNotAllowed, http.StatusNotImplemented:
-		return fmt.Errorf("%w; to change a subscription, upgrade weir on all nodes", err)
-	}
-	return err
+	return c.newCall(c.timeout).do(ctx, r, &struct{}{})
 }

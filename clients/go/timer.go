@@ -90,7 +90,7 @@ func (c *Client) Timers(ctx context.Context, config TimersConfig) iter.Seq2[Time
 				call.role = held
 			}
 			if err := call.do(ctx, r, &page); err != nil {
-				yield(Timer{}, explainUnknownPath(err))
+				yield(Timer{}, err)
 				return
 			}
 			for _, row := range page.Timers {
@@ -132,5 +132,5 @@ func (c *Client) CancelTimer(ctx context.Context, id string) (bool, error) {
 
 func (c *Client) callTimer(ctx context.Context, method, id string, query params, result any) error {
 	r := request{method: method, path: "/timers/" + url.PathEscape(id), query: query}
-	return explainUnknownPath(c.newCall(c.timeout).do(ctx, r, result))
+	return c.newCall(c.timeout).do(ctx, r, result)
 }

@@ -3,7 +3,6 @@ package weir
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"net/http"
 	"strconv"
 	"time"
@@ -154,9 +153,6 @@ func (c *Client) Transact(ctx context.Context, tx Transaction) (Committed, error
 		err = call.write(ctx, r, "the trim may have had its effect, or may still have it", &answer)
 	} else {
 		err = call.do(ctx, r, &answer)
-	}
-	if errors.Is(err, ErrNotFound) {
-		err = errors.New("weir: this node is too old for transactions: upgrade weir on all nodes")
 	}
 	if err != nil {
 		return Committed{}, err

@@ -118,6 +118,6 @@ func (h *history) catchUp(ctx context.Context, c *Client) error {
 		h.events = append(h.events, event)
 		h.version = max(h.version, event.Number)
 	}
-	h.version = max(h.version, h.reported) // older nodes do not name the missing numbers
+	h.version = max(h.version, h.reported) // a notice may lack the missing numbers
 	return nil
 }

@@ -97,7 +97,7 @@ func (w *worker) request(verb string, query params) request {
 func (w *worker) reportEnd(ctx context.Context) {
 	path := "/followers/" + url.PathEscape(w.config.Subscription) + "/report"
 	report := request{method: http.MethodPost, path: path, query: params{"ended": "true"}}
-	// Older nodes take no such report.
+	// The work is done, whatever becomes of the report.
 	_ = w.client.newCall(stopGrace).do(ctx, report, &struct{}{})
 }
 
@@ -179,7 +179,7 @@ func (w *worker) run(ctx context.Context, job *Job) (err error) {
 			err = w.settle(ctx, "ack", nil, job)
 		case errors.As(failure, new(*parkError)):
 			w.warn(ctx, "job given up", "id", job.ID, "error", failure)
-			err = explainUnknownPath(w.settle(ctx, "park", failureParams(failure), job))
+			err = w.settle(ctx, "park", failureParams(failure), job)
 		case errors.Is(failure, ctx.Err()) || errors.Is(failure, context.Cause(ctx)):
 			// The stop has interrupted the job, so it goes back with the rest of the batch.
 		default:
