@@ -263,7 +263,6 @@ final class Attempts {
       }
       token = Objects.requireNonNullElse(cluster.tokens.peek(), token); // the wait may be long
       Node node = place.node;
-      boolean old = cluster.identity.isOld(node);
       Exception failure;
       try (place) {
         return attempt(node, request, token, decoder);
@@ -273,9 +272,6 @@ final class Attempts {
         // A token that expires during a request gets 403, and only the repeat gets 401.
         if (e.status() != lastDenial && (e.status() == 401 || (e.status() == 403 && repeatable))) {
           lastDenial = e.status();
-          continue;
-        }
-        if (e.status() == 501 && !old && cluster.identity.isOld(node)) {
           continue;
         }
         if (!isNodesFault(e)) {
@@ -350,27 +346,18 @@ final class Attempts {
     if (!isHeld(request)) {
       node.expectAnswer();
     }
-    boolean old = cluster.identity.isOld(node);
-    if (old) {
-      compareStatus(node, token);
-    }
     // Without a second attempt, there is nothing to save time for.
     long patience =
         waitMillis + uploadMillis(request) + (repeatable ? silenceMillis : timeoutMillis);
     Exchange exchange = newExchange(node, patience);
     try {
-      String uuid = old ? null : cluster.identity.uuid();
-      exchange.start(request, token.secret, uuid, cluster.identity.lastId());
+      exchange.start(request, token.secret, cluster.identity.uuid(), cluster.identity.lastId());
       cluster.identity.noteHead(exchange);
       if (exchange.status() == 401) {
         cluster.tokens.discard(token);
       }
       if (exchange.status() >= 300) {
         throw refusal(exchange);
-      }
-      if (cluster.identity.uuid() == null && cluster.identity.isOld(node)) {
-        learnCluster(node, token);
-        cancellation.watch(exchange);
       }
       warning = exchange.header("weir-warning");
       return decoder.decode(exchange);
@@ -401,21 +388,6 @@ final class Attempts {
   /** The end of an upload waits unseen in the system's buffers, so it gets time by its size. */
   private long uploadMillis(Request request) {
     return Math.min(request.body().length / UPLOAD_BYTES_PER_MILLI, silenceMillis);
-  }
-
-  private void learnCluster(Node node, Tokens.Token token) {
-    try {
-      compareStatus(node, token);
-    } catch (IOException ignored) {
-      // The request has succeeded, and the next request asks again.
-    }
-  }
-
-  private void compareStatus(Node node, Tokens.Token token) throws IOException {
-    try (Exchange exchange = newExchange(node, silenceMillis)) {
-      exchange.start(Request.get("/status"), token.secret, null, null);
-      cluster.identity.noteStatus(exchange);
-    }
   }
 
   private Exchange newExchange(Node node, long answerMillis) {

@@ -1,16 +1,12 @@
 package weir.client;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import java.io.IOException;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.atomic.AtomicReference;
 
 /**
  * Keeps a client in its own cluster, also if another cluster takes over one of its addresses.
  *
- * <p>A node names its cluster in each answer, and refuses a request that names another. Versions up
- * to 1.0.0 refuse the header itself. So their status is compared before each request.
+ * <p>A node names its cluster in each answer, and refuses a request that names another.
  *
  * <p>Each write also names the client's last id there, so that any node keeps their order.
  */
@@ -25,7 +21,6 @@ final class Identity {
 
   private final AtomicReference<String> uuid;
   private final AtomicReference<String> lastId = new AtomicReference<>();
-  private final Set<Node> oldNodes = ConcurrentHashMap.newKeySet();
 
   Identity(String uuid) {
     this.uuid = new AtomicReference<>(uuid);
@@ -41,38 +36,13 @@ final class Identity {
     return lastId.get();
   }
 
-  boolean isOld(Node node) {
-    return oldNodes.contains(node);
-  }
-
   void noteHead(Exchange answer) throws WrongClusterException {
     int status = answer.status();
-    String found = answer.header("weir-cluster").orElse(null);
-    if (found == null) {
-      if (status < 300 || status == 501) {
-        oldNodes.add(answer.node);
-      }
-      return;
-    }
-    oldNodes.remove(answer.node);
+    String found = answer.header("weir-cluster").orElse("none");
     // A refused token may mean a foreign node.
     if (!found.equals("none") && status != 401 && status != 403 && status != 421) {
       adopt(found);
       answer.header("weir-last-id").ifPresent(this::raiseLastId);
-    }
-  }
-
-  void noteStatus(Exchange answer) throws IOException {
-    noteHead(answer);
-    byte[] body = answer.document();
-    if (answer.status() >= 500 || answer.status() == 429) {
-      throw new IOException("cannot learn the node's cluster: status " + answer.status());
-    }
-    JsonNode status = answer.status() == 200 ? Json.parse(body) : Json.object();
-    String found = status.at("/cluster/uuid").textValue();
-    // An empty node may still join another cluster.
-    if (found != null && (uuid() != null || status.path("events").asLong(1) != 0)) {
-      adopt(found);
     }
   }
 

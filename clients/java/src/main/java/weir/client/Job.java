@@ -71,11 +71,7 @@ public final class Job {
 
   /** Gives up a hopeless job: it is parked with the reason, whatever attempts it has left. */
   public void park(String reason) {
-    try {
-      fail("park", reason, Parameters.NONE);
-    } catch (NotFoundException e) {
-      throw ErrorTexts.explainUnknownPath(e);
-    }
+    fail("park", reason, Parameters.NONE);
   }
 
   /**

@@ -152,25 +152,20 @@ final class Producer {
   }
 
   private Committed commit(Request request, List<Part> parts, Attempts attempts) {
-    try {
-      ObjectNode answer =
-          writes(parts)
-              ? attempts.write(request, "the trim may still have its effect")
-              : attempts.call(request);
-      logRemark(cluster, "a transaction", answer);
-      attempts.warning().ifPresent(cluster::warnOnce);
-      int index = 0;
-      for (Part part : parts) {
-        JsonNode result = answer.path("parts").path(index++);
-        if (part.hasEvents()) {
-          warnIfCancelled(part.namespace(), result);
-        }
+    ObjectNode answer =
+        writes(parts)
+            ? attempts.write(request, "the trim may still have its effect")
+            : attempts.call(request);
+    logRemark(cluster, "a transaction", answer);
+    attempts.warning().ifPresent(cluster::warnOnce);
+    int index = 0;
+    for (Part part : parts) {
+      JsonNode result = answer.path("parts").path(index++);
+      if (part.hasEvents()) {
+        warnIfCancelled(part.namespace(), result);
       }
-      return Committed.of(answer);
-    } catch (NotFoundException e) {
-      throw new WeirException(
-          "this node is too old for transactions: upgrade weir on all nodes", e);
     }
+    return Committed.of(answer);
   }
 
   private void warnIfCancelled(String namespace, JsonNode result) {

@@ -58,12 +58,7 @@ final class Subscriptions {
   }
 
   void change(String name, Parameters changes) {
-    try {
-      cluster.call(Request.toSubscription("PATCH", name, "", changes));
-    } catch (WeirException e) {
-      boolean isOld = e.status() == 405 || e.status() == 501;
-      throw isOld ? e.withRemedy("to change a subscription, upgrade weir on all nodes") : e;
-    }
+    cluster.call(Request.toSubscription("PATCH", name, "", changes));
     remember(name, changes);
   }
 
@@ -98,17 +93,9 @@ final class Subscriptions {
   }
 
   private JsonNode put(String name, Parameters options) {
-    boolean hasDelay = options.millis("retry_delay", 0) != 0; // older nodes refuse these names
+    boolean hasDelay = options.millis("retry_delay", 0) != 0; // the nodes' default is none
     Parameters body = hasDelay ? options : options.without("retry_delay", "retry_delay_max");
-    try {
-      return cluster.call(Request.toSubscription("PUT", name, "", body.without("rate")));
-    } catch (WeirException e) {
-      boolean isUnknown = e.problem.path("parameter").asText().startsWith("retry-delay");
-      if (hasDelay && !body.hasAny("attr-any") && (isUnknown || e.type().equals("needs_upgrade"))) {
-        throw e.withRemedy("upgrade weir on all nodes, or set retryDelay(Duration.ZERO)");
-      }
-      throw e;
-    }
+    return cluster.call(Request.toSubscription("PUT", name, "", body.without("rate")));
   }
 
   /** With the present settings, only the options that cannot be changed can still conflict. */

@@ -32,11 +32,7 @@ final class Timers {
   }
 
   private JsonNode call(String method, String target) {
-    try {
-      return cluster.call(new Request(method, target, null, new byte[0], null));
-    } catch (NotFoundException e) {
-      throw ErrorTexts.explainUnknownPath(e);
-    }
+    return cluster.call(new Request(method, target, null, new byte[0], null));
   }
 
   /** Fetches a page when it is needed. A page may be empty although more pages follow. */

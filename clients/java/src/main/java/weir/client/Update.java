@@ -42,7 +42,7 @@ final class Update {
       if (decided.isEmpty()) {
         return earlierResult();
       }
-      version = Math.max(version, reported); // older nodes do not name the missing numbers
+      version = Math.max(version, reported); // a notice may lack the missing numbers
       deadline = Math.min(deadline, Cluster.nowMillis() + cluster.timeoutMillis);
       try {
         var expecting = new ProduceOptions(Parameters.NONE.with("expect", version), options.key);

@@ -21,7 +21,7 @@ public class WeirException extends RuntimeException {
 
   WeirException(ObjectNode problem) {
     super(problem.path("detail").asText());
-    this.problem = ErrorTexts.withDetailCode(problem);
+    this.problem = problem;
   }
 
   /** Converts an error answer, which may also be the page of a proxy. */
@@ -38,20 +38,15 @@ public class WeirException extends RuntimeException {
           problem.put("detail", "HTTP status " + status + ", and not from weir: check the URL"));
     }
     return switch (status) {
-      case 400 -> ErrorTexts.findOldNode(problem).orElse(new BadRequestException(problem));
-      case 413, 431 -> new BadRequestException(problem);
+      case 400, 413, 431 -> new BadRequestException(problem);
       case 401, 403 -> new DeniedException(problem);
-      case 404 -> new NotFoundException(problem);
+      case 404 -> ErrorTexts.notFound(problem);
       case 409 ->
           problem.has("failed") ? new LeaseLostException(problem) : new ConflictException(problem);
       case 410 -> new GoneException(problem);
       case 412 -> new VersionConflictException(problem);
       default -> new WeirException(problem);
     };
-  }
-
-  WeirException withRemedy(String remedy) {
-    return new WeirException(problem.deepCopy().put("detail", getMessage() + "; " + remedy));
   }
 
   /** Returns the HTTP status, or 0 if this is not a node's answer. */

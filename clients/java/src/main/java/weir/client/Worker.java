@@ -189,7 +189,7 @@ public final class Worker implements Runnable, AutoCloseable {
       new Attempts(cluster, REPORT_MILLIS, 0, cancellation)
           .call(new Request("POST", target, null, new byte[0], null));
     } catch (WeirException | CancellationException e) {
-      // Older nodes take no such report.
+      // The work is done, whatever becomes of the report.
     }
   }
 

@@ -47,16 +47,9 @@ class EncodingTest {
   }
 
   @Test
-  void detailCodeIsSentOrFoundInReleasedTexts() {
+  void detailCodeDoesNotDependOnTheText() {
     assertEquals("later", detailCodeOf("this node needs a token", ",\"detail_code\":\"later\""));
-    assertEquals("needs_token", detailCodeOf("this node needs a token: send it", ""));
-    assertEquals("unknown_token", detailCodeOf("this token is not valid here: ask", ""));
-    assertEquals("unknown_parameter", detailCodeOf("unknown parameter 'a'", ""));
-    assertEquals("maybe_gone", detailCodeOf("gone", ",\"maybe\":true"));
-    assertEquals("", detailCodeOf("no right", ""));
-    byte[] old =
-        "{\"type\":\"urn:weir:a\",\"detail\":\"unknown parameter 'retry-delay'\"}".getBytes(UTF_8);
-    assertEquals("retry-delay", WeirException.of(400, old).problem.path("parameter").asText());
+    assertEquals("", detailCodeOf("this node needs a token: send it", ""));
   }
 
   @Test

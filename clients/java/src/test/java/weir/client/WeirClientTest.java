@@ -291,14 +291,8 @@ class WeirClientTest {
   }
 
   @Test
-  void oldClusterNamesARemedyThatWorks() throws Exception {
+  void retryDelayOfZeroIsLeftOut() throws Exception {
     var all = SubscriptionOptions.matching();
-    var delayed = all.delivery(DeliveryOptions.empty().retryDelay(Duration.ofSeconds(1)));
-    var error =
-        failure(WeirException.class, Executors.callable(() -> client.subscribe("s", delayed)));
-    node.expect("retry_delay").answer(501, "{'type':'urn:weir:needs_upgrade'}");
-    assertTrue(error.get().getMessage().contains("retryDelay(Duration.ZERO)"));
-
     var atOnce = all.delivery(DeliveryOptions.empty().retryDelay(Duration.ZERO));
     var subscribed = threads.submit(() -> client.subscribe("s", atOnce));
     var call = node.expect();
