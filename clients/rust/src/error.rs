@@ -65,8 +65,6 @@ pub(crate) struct Problem {
     r#type: String,
     detail: String,
     detail_code: Option<String>,
-    pub parameter: Option<String>,
-    maybe: Option<bool>,
     status: Option<u16>,
     part: Option<usize>,
     namespace: Option<String>,
@@ -75,32 +73,6 @@ pub(crate) struct Problem {
     pub expectation: Option<String>,
     #[serde(default)]
     pub failed: Vec<FailedLease>,
-}
-
-impl Problem {
-    /// Serves nodes up to 1.1.0, which send no detail code. No other module looks into the text
-    /// of a node's error.
-    fn find_detail_code(&mut self) -> Option<&'static str> {
-        if self.maybe == Some(true) {
-            Some("maybe_gone")
-        } else if self.detail.starts_with("this node needs a token") {
-            Some("needs_token")
-        } else if self.detail.starts_with("this token is not valid here") {
-            Some("unknown_token")
-        } else {
-            let name = self.detail.strip_prefix("unknown parameter '")?.strip_suffix('\'')?;
-            self.parameter = Some(name.to_owned());
-            Some("unknown_parameter")
-        }
-    }
-
-    /// Returns what a node up to 1.1.0 has refused, if that is a timer or a newer option of queues.
-    fn find_newer_feature(&self) -> Option<String> {
-        let parameters = ["delay", "at", "attr-any", "paused", "rate"]
-            .map(|name| format!("unknown parameter '{name}'"));
-        let keys = ["delay", "at", "cancel"].map(|name| format!("unknown key {name:?}"));
-        parameters.into_iter().chain(keys).find(|words| self.detail.contains(words))
-    }
 }
 
 #[derive(Deserialize)]
@@ -159,31 +131,9 @@ impl Error {
         self
     }
 
-    /// Explains the refusal of a feature, and keeps the node's status and code.
-    pub(crate) fn too_old(mut self, purpose: &str, remedy: &str) -> Self {
-        self.0.kind = ErrorKind::Other;
-        self.0.problem.detail = format!("the cluster is too old {purpose} ({self}): {remedy}");
-        self
-    }
-
     pub(crate) fn with_advice(mut self, advice: &str) -> Self {
         self.0.problem.detail = format!("{self}; {advice}");
         self
-    }
-
-    /// Tells a path that the node lacks from a missing timer or subscription.
-    pub(crate) fn explain_unknown_path(self) -> Self {
-        if self.0.problem.detail.starts_with("there is nothing at this path") {
-            return Self::needs_upgrade(self.0.problem, "unknown path");
-        }
-        self
-    }
-
-    fn needs_upgrade(mut problem: Problem, cause: &str) -> Self {
-        problem.r#type = "urn:weir:needs_upgrade".into();
-        problem.detail =
-            format!("this node is too old for this call ({cause}): upgrade weir on all nodes");
-        Self(Box::new(Inner { kind: ErrorKind::Other, problem, source: None }))
     }
 
     pub(crate) fn problem(&self) -> &Problem {
@@ -198,11 +148,12 @@ impl Error {
             ..Problem::default()
         });
         problem.status = status;
-        if problem.detail_code.is_none() {
-            if let Some(cause) = problem.find_newer_feature() {
-                return Self::needs_upgrade(problem, &cause);
-            }
-            problem.detail_code = problem.find_detail_code().map(String::from);
+        if problem.detail.starts_with("there is nothing at this path") {
+            // This is not a missing event or subscription, but the node has no detail code for it.
+            problem.r#type = "urn:weir:needs_upgrade".into();
+            problem.detail = "this node is too old for this call (unknown path): \
+                upgrade weir on all nodes, or check the URL"
+                .into();
         }
         let kind = match (problem.r#type.strip_prefix("urn:weir:"), status) {
             (Some("version_conflict"), _) => {
@@ -218,6 +169,7 @@ impl Error {
                 }
                 ErrorKind::LeaseLost
             }
+            (Some("needs_upgrade"), _) => ErrorKind::Other,
             (Some("other_cluster"), _) | (_, Some(400 | 413 | 431)) => ErrorKind::BadRequest,
             (_, Some(401 | 403)) => ErrorKind::Denied,
             (Some(_), Some(404)) => ErrorKind::NotFound,

@@ -1,11 +1,10 @@
 //! HTTP/1.1 with one node.
 //!
 //! The pool is our own, because "not stored" differs from "unknown" in whether a request was
-//! written, and because each new connection to an old node needs a check of its cluster.
+//! written.
 
 use std::convert::Infallible;
 use std::fmt;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -181,8 +180,6 @@ impl Request {
 /// The address of a node, and the idle connections to it.
 pub(crate) struct Node {
     pub url: String,
-    /// The node cannot check the cluster that a request names.
-    pub is_old: AtomicBool,
     /// Each ordinary attempt takes a place.
     pub places: Arc<Semaphore>,
     /// See [`crate::sharing`].
@@ -211,7 +208,6 @@ impl Node {
         };
         Ok(Self {
             url,
-            is_old: false.into(),
             places: Semaphore::new(places.min(Semaphore::MAX_PERMITS)).into(),
             lanes: Semaphore::new(LANES).into(),
             silent_since: Mutex::default(),

@@ -1,16 +1,13 @@
 //! Keeps a client in its own cluster, also if another cluster takes over one of its addresses.
 //!
-//! A node names its cluster in each answer, and refuses a request that names another. Versions up
-//! to 1.0.0 refuse the header itself, so the client compares their `/status` for each connection.
+//! A node names its cluster in each answer, and refuses a request that names another.
 //!
 //! Each write also names the client's last id in that cluster, so that any node keeps their order.
 
-use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use hyper::header::{AUTHORIZATION, HeaderValue};
 use hyper::{HeaderMap, Method};
-use serde_json::Value;
 
 use crate::connection::Limits;
 use crate::http::{Answer, Failure, Node, Request};
@@ -42,33 +39,19 @@ impl Identity {
         bearer: Option<&Bearer>,
         limits: Limits,
     ) -> Result<Answer, Failure> {
-        let authorized = || HeaderMap::from_iter(bearer.map(|b| (AUTHORIZATION, (**b).clone())));
-        let mut is_old = node.is_old.load(Relaxed);
-        let mut idle = node.take_idle().await;
-        let answer = loop {
-            let mut headers = authorized();
-            let named = self.uuid.get().filter(|_| !is_old);
-            if let Some(uuid) = named {
-                headers.insert("if-weir-cluster", uuid.clone());
-            } else if is_old && idle.is_none() {
-                Box::pin(self.compare_status(node, authorized(), limits)).await?;
-                idle = node.take_idle().await;
-            }
-            if let (&Method::POST, Some(last_id)) = (&request.method, &*self.last_id()) {
-                headers.insert("weir-last-id", last_id.clone());
-            }
-            let connection = match idle.take() {
-                Some(connection) => connection,
-                None => node.connect(limits).await?,
-            };
-            let answer = node.send(connection, request, headers, limits).await?;
-            if answer.status != 501 || answer.cluster.is_some() || named.is_none() {
-                break answer;
-            }
-            is_old = true;
+        let connection = match node.take_idle().await {
+            Some(connection) => connection,
+            None => node.connect(limits).await?,
         };
+        let mut headers = HeaderMap::from_iter(bearer.map(|b| (AUTHORIZATION, (**b).clone())));
+        if let Some(uuid) = self.uuid.get() {
+            headers.insert("if-weir-cluster", uuid.clone());
+        }
+        if let (&Method::POST, Some(last_id)) = (&request.method, &*self.last_id()) {
+            headers.insert("weir-last-id", last_id.clone());
+        }
+        let answer = node.send(connection, request, headers, limits).await?;
         if let Some(found) = &answer.cluster {
-            node.is_old.store(false, Relaxed);
             // A node that refuses the token may be foreign, and 421 has a better text of its own.
             if found != "none" && ![401, 403, 421].contains(&answer.status) {
                 self.adopt(found).map_err(Failure::Broken)?;
@@ -78,44 +61,8 @@ impl Identity {
                     last_id.clone_from(&answer.last_id);
                 }
             }
-        } else if answer.status < 300 && !is_old && self.uuid.get().is_none() {
-            // The request has succeeded even if this fails, and the next one asks again.
-            let _ = Box::pin(self.compare_status(node, authorized(), limits)).await;
         }
         Ok(answer)
-    }
-
-    /// Marks the node as old, unless it is foreign or may still join another cluster.
-    async fn compare_status(
-        &self,
-        node: &Arc<Node>,
-        headers: HeaderMap,
-        limits: Limits,
-    ) -> Result<(), Failure> {
-        let limits = Limits { answer: limits.step, ..limits };
-        node.is_old.store(false, Relaxed);
-        let asking = async {
-            let request = Request::new(Method::GET, "/status");
-            let connection = node.connect(limits).await?;
-            let mut answer = node.send(connection, &request, headers, limits).await?;
-            if matches!(answer.status, 401 | 429 | 500..) {
-                return Err(answer.refusal().await);
-            }
-            Ok(serde_json::from_slice(&answer.bytes().await?).unwrap_or(Value::Null))
-        };
-        let status = asking.await.map_err(|failure| match failure {
-            Failure::Broken(cause) => Failure::Refused(cause),
-            Failure::Silent { .. } => Failure::Silent { is_sent: false },
-            other => other,
-        })?;
-        if self.uuid.get().is_none() && status["events"] == 0 {
-            return Ok(());
-        }
-        if let Some(Ok(found)) = status["cluster"]["uuid"].as_str().map(HeaderValue::from_str) {
-            self.adopt(&found).map_err(Failure::Hopeless)?;
-        }
-        node.is_old.store(true, Relaxed);
-        Ok(())
     }
 
     fn last_id(&self) -> MutexGuard<'_, Option<HeaderValue>> {

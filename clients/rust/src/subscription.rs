@@ -28,7 +28,6 @@ pub struct Settings {
     /// At most so many fetches hold jobs at once.
     pub concurrency: Option<u32>,
     /// The delay after a job's first failure, which then doubles. The default is one second.
-    /// A cluster with nodes up to 1.0.0 accepts no delay above zero.
     #[serde(rename = "retry_delay_ms", deserialize_with = "from_millis")]
     pub retry_delay: Option<Duration>,
     /// The longest delay after a failure.
@@ -161,12 +160,7 @@ impl Client {
     async fn patch(&self, name: &str, change: impl FnOnce(&mut Request)) -> Result<Subscription> {
         let mut request = Request::new(Method::PATCH, path_of(name));
         change(&mut request);
-        Attempts::new(self).call(request).await.map_err(|error| match error.status() {
-            Some(405) if error.code().is_some() => {
-                error.too_old("to change a subscription", "upgrade weir on all nodes")
-            }
-            _ => error,
-        })
+        Attempts::new(self).call(request).await
     }
 }
 
@@ -235,15 +229,12 @@ impl Subscribe {
 
     async fn put(&self, mut settings: Settings) -> Result<Subscription> {
         if settings.retry_delay.is_none_or(|delay| delay.is_zero()) {
-            // That is the node's default, and old nodes refuse the parameters.
+            // That is the node's default, which has no maximum.
             (settings.retry_delay, settings.retry_delay_max) = (None, None);
         }
         let mut request = self.request.clone();
         settings.apply(&mut request);
-        // With "any of", only an upgrade helps with an old node.
-        let can_do_without = settings.retry_delay.is_some() && !request.has_any(&["attr-any"]);
-        let result = Attempts::new(&self.client).call(request).await;
-        if can_do_without { result.map_err(explain_old_node) } else { result }
+        Attempts::new(&self.client).call(request).await
     }
 
     async fn send(&self) -> Result<Subscription> {
@@ -308,12 +299,4 @@ impl IntoFuture for Subscribe {
             self.apply_rate(subscription).await
         })
     }
-}
-
-fn explain_old_node(error: Error) -> Error {
-    let unknown = error.problem().parameter.as_deref();
-    if error.code() != Some("needs_upgrade") && unknown != Some("retry-delay") {
-        return error;
-    }
-    error.too_old("for retry delays", "upgrade weir on all nodes, or set retry_delay to zero")
 }

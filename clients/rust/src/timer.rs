@@ -14,7 +14,7 @@ use crate::error::BoxError;
 use crate::event::{Values, decode_data, lossy};
 use crate::http::{Request, escape};
 use crate::read::TIME_MAX;
-use crate::{Attributes, Client, Error, Result};
+use crate::{Attributes, Client, Result};
 
 const PAGE_TIMERS: u32 = 1000;
 
@@ -125,7 +125,7 @@ impl Client {
     }
 
     async fn call_timers<T: DeserializeOwned>(&self, request: Request) -> Result<T> {
-        Attempts::for_read(self, &request).call(request).await.map_err(Error::explain_unknown_path)
+        Attempts::for_read(self, &request).call(request).await
     }
 }
 

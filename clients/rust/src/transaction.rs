@@ -9,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize};
 use crate::attempts::{Attempts, unique_key};
 use crate::http::{Request, millis};
 use crate::timer::{format_due, parse_due};
-use crate::{Client, Error, ErrorKind, Expect, NewEvent, Result};
+use crate::{Client, Expect, NewEvent, Result};
 
 /// A part of a transaction.
 #[derive(Clone, Debug, Serialize)]
@@ -148,7 +148,8 @@ fn null_as_empty<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<PartR
 }
 
 impl Client {
-    /// Stores all parts or none. If one of them is at fault, [`Error::part`] is its index.
+    /// Stores all parts or none. If one of them is at fault, [`part`](crate::Error::part) is its
+    /// index.
     ///
     /// The transaction is sent until a node answers, and is stored once. Trims without events are
     /// sent only once, because a late repeat could remove newer events.
@@ -184,13 +185,7 @@ impl Transact {
         } else {
             attempts.call(request).await
         };
-        let mut committed: Committed = result.map_err(|error| match error.kind() {
-            ErrorKind::NotFound => Error::new(
-                ErrorKind::Other,
-                "this node is too old for transactions: upgrade weir on all nodes",
-            ),
-            _ => error,
-        })?;
+        let mut committed: Committed = result?;
         self.client.warn_once(committed.remark.take());
         for (part, result) in self.parts.iter().zip(&committed.parts) {
             if part.schedule.is_some() && result.cancelled == Some(true) {

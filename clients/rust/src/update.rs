@@ -77,7 +77,7 @@ impl Update {
                 Ok(events) => events,
                 Err(error) => return self.find_key().await?.map(Some).ok_or(error),
             };
-            self.version = self.version.max(reported); // old nodes do not name removed numbers
+            self.version = self.version.max(reported); // a notice may lack the numbers
             let started = *first_attempt.get_or_insert_with(Instant::now);
             let mut produce = self.client.produce_batch(&self.namespace, events);
             if let Some(key) = &self.key {

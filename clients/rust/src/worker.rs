@@ -140,7 +140,7 @@ impl Work {
         let path = format!("/followers/{}/report", escape(&self.name));
         let mut request = Request::new(Method::POST, path);
         request.set("ended", true);
-        // Older nodes take no such report.
+        // The work is done, whatever becomes of the report.
         drop(Attempts::within(&self.client, CLEANUP_TIME).call::<IgnoredAny>(request).await);
     }
 
@@ -344,7 +344,7 @@ impl Job {
     /// A caller that waits learns nothing of this, so first [`reply`](Self::reply) with the error.
     pub async fn park(self, reason: impl AsRef<str>) -> Result<()> {
         let request = self.claim.failure("park", reason.as_ref());
-        self.give_up(request).await.map_err(Error::explain_unknown_path)
+        self.give_up(request).await
     }
 
     /// Gives the job back without counting an attempt.

@@ -8,7 +8,7 @@ use std::{future, io};
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use serde_json::{Value, json};
 use tokio::spawn;
-use weir::{Client, ErrorKind, Event, Settings, Start};
+use weir::{Client, ErrorKind, Event, Start};
 
 use crate::Outcome;
 use crate::mock::Mock;
@@ -154,23 +154,6 @@ async fn too_few_replicas_are_an_error_with_the_result() -> Outcome {
 }
 
 #[tokio::test]
-async fn an_old_node_gets_events_only_while_its_status_names_the_cluster() -> Outcome {
-    const UUID: &str = "00000000-0000-0000-0000-000000000001";
-    let status = |uuid| format!("HTTP/1.0 200 X\r\n\r\n{}", json!({"cluster": {"uuid": uuid}}));
-    let (node, builder) = Mock::start().await;
-    let client = builder.cluster(UUID).build()?;
-    let first = spawn(client.produce("/a", "x").into_future());
-    node.expect(&["POST", UUID]).await.write("HTTP/1.0 501 X\r\n\r\n").await;
-    node.expect(&["GET /status"]).await.write(&status(UUID)).await;
-    node.expect(&["POST"]).await.write(&format!("HTTP/1.0 201 X\r\n\r\n{PRODUCED}")).await;
-    first.await??;
-    let second = spawn(client.produce("/a", "x").into_future());
-    node.expect(&["GET /status"]).await.write(&status("foreign")).await;
-    assert_eq!(*second.await?.unwrap_err().kind(), ErrorKind::Unavailable);
-    Ok(())
-}
-
-#[tokio::test]
 async fn leases_are_extended_after_a_cancelled_next() -> Outcome {
     let (node, builder) = Mock::start().await;
     let mut jobs = builder.build()?.work("..").jobs();
@@ -203,50 +186,17 @@ async fn a_stop_returns_the_jobs_that_were_on_their_way_and_leaves_no_task() -> 
 }
 
 #[tokio::test]
-async fn a_cluster_without_retry_delays_gets_advice() -> Outcome {
-    let (node, builder) = Mock::start().await;
-    let client = builder.build()?;
-    for (status, code, detail) in [
-        (400, "invalid", "unknown parameter 'retry-delay'"),
-        (501, "needs_upgrade", "node 3 is too old"),
-    ] {
-        let settings =
-            Settings { retry_delay: Some(Duration::from_secs(1)), ..Settings::default() };
-        let subscribing = spawn(client.subscribe("a", ["/a"]).settings(settings).into_future());
-        let refusal = json!({"type": format!("urn:weir:{code}"), "detail": detail}).to_string();
-        node.expect(&["retry-delay=1000ms"]).await.answer(status, &refusal).await;
-        let text = subscribing.await?.unwrap_err().to_string();
-        assert!(text.contains(detail) && text.contains("retry_delay to zero"), "{text}");
-    }
-    Ok(())
-}
-
-#[tokio::test]
-async fn the_detail_code_is_sent_or_found_in_released_texts() -> Outcome {
+async fn the_detail_code_does_not_depend_on_the_text() -> Outcome {
     let (node, builder) = Mock::start().await;
     let client = builder.build()?;
     for (mut problem, code) in [
         (json!({"detail": "other words", "detail_code": "unknown_token"}), Some("unknown_token")),
-        (json!({"detail": "this token is not valid here: ask"}), Some("unknown_token")),
-        (json!({"detail": "this node needs a token: send it"}), Some("needs_token")),
-        (json!({"detail": "unknown parameter 'a'"}), Some("unknown_parameter")),
-        (json!({"detail": "gone", "maybe": true}), Some("maybe_gone")),
-        (json!({"detail": "no right"}), None),
+        (json!({"detail": "this token is not valid here: ask"}), None),
     ] {
         problem["type"] = json!("urn:weir:invalid");
         let subscribing = spawn(client.subscribe("a", ["/a"]).into_future());
         node.expect(&["PUT"]).await.answer(400, &problem.to_string()).await;
         assert_eq!(subscribing.await?.unwrap_err().detail_code(), code);
     }
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_node_that_cannot_change_subscriptions_gets_advice() -> Outcome {
-    let (node, builder) = Mock::start().await;
-    let client = builder.build()?;
-    let changing = spawn(async move { client.change_subscription("a", Settings::default()).await });
-    node.expect(&["PATCH"]).await.answer(405, r#"{"type":"urn:weir:method","detail":""}"#).await;
-    assert!(changing.await?.unwrap_err().to_string().contains("upgrade"));
     Ok(())
 }
