@@ -117,7 +117,7 @@ defmodule Weir do
     * `:ssl` - options of `:ssl` for https URLs, such as `cacertfile: "ca.pem"`. By default, nodes
       are verified with the system's certificates
     * `:cluster` - the cluster's uuid. By default, the client stays with the first cluster that
-      names itself, which nodes up to 1.0.0 do not
+      names itself
   """
   @spec start_link([start_option()]) :: Supervisor.on_start()
   def start_link(opts) do
@@ -257,7 +257,7 @@ defmodule Weir do
   `update: true` replaces it.
 
   `:retry_delay` doubles with each attempt, up to `:retry_delay_max`. If the subscription has none,
-  this client's nacks carry the delay given here, or one second. Nodes up to 1.0.0 accept only 0.
+  this client's nacks carry the delay given here, or one second.
   """
   @spec create_subscription(client(), String.t(), patterns(), [create_option()]) ::
           :ok | {:error, Error.t()}
@@ -295,7 +295,7 @@ defmodule Weir do
     * `:patterns` - first call `create_subscription/4` with these, and with any of its options
     * `:batch` - the most events in one message; 1 by default
     * `:per_key` - the most events of one group key among them; 1 by default. If one of them fails,
-      `nack/3` the later ones too, or they overtake it. Nodes up to 1.1.0 refuse this option
+      `nack/3` the later ones too, or they overtake it
     * `:time_limit` - if the subscriber settles no event of its batch for this time, the unsettled
       ones fail. A late `ack/2` or `reply/4` gets `:lease_lost`. The next batch still waits for the
       subscriber; only `Weir.Worker` can end a handler that hangs

@@ -6,7 +6,6 @@ defmodule WeirTest do
   doctest Weir
 
   @client __MODULE__
-  @uuid "8f14e45f-ceea-467f-a0e6-1b3c5d7e9f02"
   @event %{id: "1", namespace: "/a", timestamp: "2026-01-01T00:00:00Z", lease: "l1"}
 
   defp start_client(opts \\ []),
@@ -175,24 +174,6 @@ defmodule WeirTest do
     end
   end
 
-  test "an old node gets a request only if its status names the client's cluster" do
-    start_client(cluster: @uuid)
-
-    meet = fn uuid ->
-      task = produce()
-      assert_receive {:request, socket, "POST" <> _}
-      refuse(socket, 501, :not_implemented)
-      assert_receive {:request, socket, "GET /status" <> _}
-      answer(socket, 200, %{cluster: %{uuid: uuid}})
-      task
-    end
-
-    assert {:error, %{reason: :unavailable}} = await(meet.("another"))
-    meet.(@uuid)
-    assert_receive {:request, _, "POST" <> head}
-    refute head =~ "If-Weir-Cluster"
-  end
-
   test "the failure of a token function does not quote a token" do
     start_client(token: fn -> raise "got weir_#{String.duplicate("secret", 6)}" end)
     assert {:error, error} = await(produce())
@@ -212,29 +193,10 @@ defmodule WeirTest do
     assert head =~ "attr=tag%3Da&attr=tag%3Db&attr=tag%3Dc"
   end
 
-  for {status, type, detail} <- [
-        {400, "invalid", "unknown parameter 'retry-delay'"},
-        {501, "needs_upgrade", "node 3 is too old"}
-      ] do
-    test "a retry delay that gets #{status} is an error with a remedy" do
-      start_client()
-      %{ref: ref} = Task.async(Weir, :create_subscription, [@client, "s", "/a", [retry_delay: 5]])
-      assert_receive {:request, socket, _}
-      problem = %{type: "urn:weir:" <> unquote(type), detail: unquote(detail)}
-      answer(socket, unquote(status), problem)
-      assert {^ref, {:error, %{reason: :needs_upgrade} = error}} = assert_receive(_)
-      assert error.message =~ problem.detail and error.message =~ "retry_delay: 0"
-    end
-  end
-
-  test "the detail code is sent, or found in the texts of released nodes" do
+  test "the detail code does not depend on the text" do
     for {members, code} <- [
           {%{"detail" => "other words", "detail_code" => "unknown_token"}, "unknown_token"},
-          {%{"detail" => "this token is not valid here: ask"}, "unknown_token"},
-          {%{"detail" => "this node needs a token: send it"}, "needs_token"},
-          {%{"detail" => "unknown parameter 'a'"}, "unknown_parameter"},
-          {%{"detail" => "gone", "maybe" => true}, "maybe_gone"},
-          {%{"detail" => "no right"}, nil}
+          {%{"detail" => "this token is not valid here: ask"}, nil}
         ] do
       problem = Map.put(members, "type", "urn:weir:invalid")
       assert Weir.Error.from_problem(problem, 400).detail_code == code

@@ -64,11 +64,15 @@ defmodule Weir.Error do
 
   @doc false
   @spec from_problem(map(), pos_integer() | nil) :: t()
-  def from_problem(%{"type" => "urn:weir:" <> type, "detail" => detail} = problem, status) do
-    newer = !problem["detail_code"] && find_newer_feature(detail)
-    problem = with_detail_code(problem)
+  # This is not a missing event or subscription, but the node has no detail code to say so.
+  def from_problem(%{"detail" => "there is nothing at this path" <> _} = problem, 404) do
+    cause = "this node is too old for this call (unknown path)"
+    message = "#{cause}: upgrade weir on all nodes, or check the URL"
+    %__MODULE__{reason: :needs_upgrade, message: message, status: 404, problem: problem}
+  end
 
-    error = %__MODULE__{
+  def from_problem(%{"type" => "urn:weir:" <> type, "detail" => detail} = problem, status) do
+    %__MODULE__{
       reason: reason(type, status),
       message: String.replace(detail, "on-gone=continue", "on_gone: :continue"),
       status: status,
@@ -78,8 +82,6 @@ defmodule Weir.Error do
       namespace: Weir.Codec.bytes(problem["namespace"]),
       problem: problem
     }
-
-    if newer, do: too_old(error, newer), else: error
   end
 
   # A proxy's page may quote the request with its token, so the message leaves it out.
@@ -89,44 +91,6 @@ defmodule Weir.Error do
       status: status,
       message: "HTTP status #{status}, and not from weir"
     }
-
-  # Tells a path that the node lacks from a missing timer or subscription.
-  @doc false
-  @spec explain_unknown_path(t()) :: t()
-  def explain_unknown_path(%{message: "there is nothing at this path" <> _} = error),
-    do: too_old(error, "unknown path")
-
-  def explain_unknown_path(error), do: error
-
-  # Nodes up to 1.1.0 lack timers, and the newer options of queues.
-  defp find_newer_feature(detail) do
-    refusal =
-      ~r/unknown (?:parameter '(?:delay|at|attr-any|paused|rate)'|key "(?:delay|at|cancel)")/
-
-    with [words] <- Regex.run(refusal, detail), do: words
-  end
-
-  defp too_old(error, cause) do
-    message = "this node is too old for this call (#{cause}): upgrade weir on all nodes"
-    %{error | reason: :needs_upgrade, message: message}
-  end
-
-  # Nodes up to 1.1.0 send no detail code. No other module looks into the text of a node's error.
-  defp with_detail_code(%{"detail_code" => _} = problem), do: problem
-  defp with_detail_code(problem), do: Map.merge(problem, released_members(problem))
-
-  defp released_members(%{"maybe" => true}), do: %{"detail_code" => "maybe_gone"}
-
-  defp released_members(%{"detail" => "this node needs a token" <> _}),
-    do: %{"detail_code" => "needs_token"}
-
-  defp released_members(%{"detail" => "this token is not valid here" <> _}),
-    do: %{"detail_code" => "unknown_token"}
-
-  defp released_members(%{"detail" => "unknown parameter '" <> name}),
-    do: %{"detail_code" => "unknown_parameter", "parameter" => String.trim_trailing(name, "'")}
-
-  defp released_members(_problem), do: %{}
 
   defp reason("version_conflict", _status), do: :version_conflict
   defp reason("gone", _status), do: :gone

@@ -2,8 +2,7 @@ defmodule Weir.Exchange do
   @moduledoc false
   # One request at the current node, provided that the node belongs to the client's cluster.
   #
-  # A node names its cluster in each answer, and refuses a request that names another. Versions up
-  # to 1.0.0 refuse the header itself, so each connection to them begins with a look at /status.
+  # A node names its cluster in each answer, and refuses a request that names another.
   #
   # Each write also names the client's last id there, so that any node keeps their order.
 
@@ -40,9 +39,7 @@ defmodule Weir.Exchange do
   @spec run_at(map(), Config.t(), Token.t(), HTTP.request(), map()) :: outcome()
   def run_at(given, config, token, request, opts) do
     call = opts |> Map.merge(given) |> Map.merge(%{config: config, token: token})
-
-    with :legacy <- on_connection(call, call.idle, &perform(call, &1, request)),
-         do: on_connection(call, nil, &perform_legacy(call, &1, request))
+    on_connection(call, call.idle, request)
   catch
     kind, reason ->
       Cluster.checkin(config.name, nil, given.place)
@@ -108,10 +105,10 @@ defmodule Weir.Exchange do
     end
   end
 
-  defp on_connection(call, nil, fun) do
+  defp on_connection(call, nil, request) do
     case HTTP.connect(call.node, call.config.ssl.(), call.connect[call.node.scheme]) do
       {:ok, conn} ->
-        on_connection(call, conn, fun)
+        on_connection(call, conn, request)
 
       {:error, {:tls_alert, {alert, _}} = cause} when alert in @bad_certificate ->
         {:hopeless, cause}
@@ -124,8 +121,8 @@ defmodule Weir.Exchange do
     end
   end
 
-  defp on_connection(_call, conn, fun) do
-    case fun.(conn) do
+  defp on_connection(call, conn, request) do
+    case perform(call, conn, request) do
       {:streaming, conn} ->
         {:ok, conn.status, conn}
 
@@ -139,14 +136,13 @@ defmodule Weir.Exchange do
   end
 
   defp perform(call, conn, request) do
-    named = if not conn.legacy?, do: call.uuid
     last_id = if request.method == "POST", do: call.last_id
-    own = [{"If-Weir-Cluster", named}, {"Weir-Last-Id", last_id}, Token.header(call.token)]
+    own = [{"If-Weir-Cluster", call.uuid}, {"Weir-Last-Id", last_id}, Token.header(call.token)]
     headers = own ++ request.headers
     heard = fn -> Cluster.heard(call.config.name, call.node) end
 
     with {:ok, conn} <- HTTP.start(conn, %{request | headers: headers}, call.silence, heard),
-         checked = check_head(call, named, conn.status, conn.headers["weir-cluster"]),
+         checked = check_head(call, conn.status, conn.headers["weir-cluster"]),
          newest = if(checked == :ok, do: conn.headers["weir-last-id"]),
          :ok <- Cluster.heard(call.config.name, call.node, newest),
          :ok <- checked,
@@ -173,32 +169,13 @@ defmodule Weir.Exchange do
 
   defp read_body(call, conn), do: HTTP.read_all(conn, call.silence)
 
-  defp check_head(_call, named, 501, nil) when named != nil, do: :legacy
-
   # A node that refuses the token may be foreign, so its cluster is not adopted.
-  defp check_head(_call, _named, status, found)
-       when found in [nil, "none"] or status in [401, 403, 421],
-       do: :ok
+  defp check_head(_call, status, found) when found in [nil, "none"] or status in [401, 403, 421],
+    do: :ok
 
-  defp check_head(call, _named, _status, found) do
+  defp check_head(call, _status, found) do
     uuid = call.uuid || Cluster.adopt(call.config.name, found)
     if found == uuid, do: :ok, else: {:lost, foreign(found, uuid)}
-  end
-
-  defp perform_legacy(%{uuid: uuid} = call, conn, request) do
-    status = HTTP.request("GET", "/status")
-
-    with {:answered, %{status: 200} = conn, body} <-
-           perform(%{call | streams?: false}, %{conn | legacy?: true}, status),
-         {:ok, %{"cluster" => %{"uuid" => ^uuid}}} <- Codec.decode(body) do
-      perform(call, conn, request)
-    else
-      {:ok, %{"cluster" => %{"uuid" => found}}} -> {:hopeless, foreign(found, uuid)}
-      {:answered, conn, _body} = denied when conn.status in [401, 403] -> denied
-      {:throttled, _ms} = throttled -> throttled
-      {:lost, :timeout} -> {:refused, :timeout}
-      _ -> {:refused, "cannot learn the node's cluster"}
-    end
   end
 
   defp foreign(found, uuid),

@@ -17,7 +17,7 @@ defmodule Weir.HTTP do
                     &{&1, String.downcase("#{&1}")}
                   )
 
-  # `:body` says which part of the answer comes next. `Weir.Exchange` sets `:legacy?`.
+  # `:body` says which part of the answer comes next.
   # A connection that is `:lent?` belongs to `Weir.Cluster`, although a caller uses it.
   defstruct [
     :node,
@@ -29,7 +29,6 @@ defmodule Weir.HTTP do
     buffer: "",
     body: :done,
     keep_alive?: false,
-    legacy?: false,
     lent?: false
   ]
 

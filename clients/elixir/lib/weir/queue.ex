@@ -106,45 +106,17 @@ defmodule Weir.Queue do
     :ok
   end
 
-  # Nodes up to 1.0.0 have no delay, and refuse these parameters.
+  # No delay is the nodes' default, which has no maximum.
   defp put(queue, opts) do
     if opts[:retry_delay] in [nil, 0],
       do: request(queue, "PUT", Keyword.drop(opts, @delays)),
-      else: put_with_delay(queue, opts)
-  end
-
-  defp put_with_delay(queue, opts) do
-    with {:error, error} <- request(queue, "PUT", opts) do
-      unknown = error.problem["parameter"]
-
-      old? = error.reason == :needs_upgrade or unknown in ["retry-delay", "retry-delay-max"]
-
-      # With "any of", only an upgrade helps.
-      if old? and !opts[:any_attributes] do
-        remedy = "upgrade weir on all nodes, or pass retry_delay: 0"
-        message = "the cluster is too old for retry delays (#{error.message}): #{remedy}"
-        {:error, %{error | reason: :needs_upgrade, message: message}}
-      else
-        {:error, error}
-      end
-    end
+      else: request(queue, "PUT", opts)
   end
 
   @spec change(t(), keyword()) :: :ok | {:error, Error.t()}
   def change(queue, opts) do
     opts = Keyword.validate!(opts, @changeable ++ [:paused, :rate])
-
-    case request(queue, "PATCH", opts) do
-      {:ok, _row} ->
-        remember_delays(queue, opts)
-
-      {:error, %Error{status: 405} = error} ->
-        message = "this node is too old to change a subscription: upgrade weir on all nodes"
-        {:error, %{error | reason: :needs_upgrade, message: message}}
-
-      error ->
-        error
-    end
+    with {:ok, _row} <- request(queue, "PATCH", opts), do: remember_delays(queue, opts)
   end
 
   @spec state(t()) :: Weir.result(Weir.subscription_state())
@@ -209,7 +181,6 @@ defmodule Weir.Queue do
       {:ok, _answer} -> :ok
       # A failed job may come again, and then fails again.
       {:error, %Error{reason: :lease_lost}} when verb in [:nack, :park] -> :ok
-      {:error, error} when verb == :park -> {:error, Error.explain_unknown_path(error)}
       error -> error
     end
   end

@@ -2,7 +2,7 @@ defmodule Weir.Timers do
   @moduledoc false
   # Lists, shows and cancels timers. All these requests are safe to repeat.
 
-  alias Weir.{Attempts, Codec, Config, Error, HTTP, Timer}
+  alias Weir.{Attempts, Codec, Config, HTTP, Timer}
 
   @page_timers 1_000
   @options [:wait_for, :linearizable]
@@ -17,7 +17,7 @@ defmodule Weir.Timers do
   defp page(_config, _query, :done), do: nil
 
   defp page(config, query, place) do
-    case call(config, HTTP.request("GET", "/timers", place ++ query)) do
+    case Attempts.call(config, HTTP.request("GET", "/timers", place ++ query)) do
       {:ok, %{"timers" => timers, "next" => next}} ->
         {Enum.map(timers, &Codec.timer/1), if(next, do: [from: next], else: :done)}
 
@@ -29,18 +29,13 @@ defmodule Weir.Timers do
   @spec show(Config.t(), String.t(), keyword()) :: Weir.result(Timer.t())
   def show(config, id, opts) do
     request = HTTP.request("GET", path(id), Keyword.validate!(opts, @options))
-    with {:ok, fields} <- call(config, request), do: {:ok, Codec.timer(fields)}
+    with {:ok, fields} <- Attempts.call(config, request), do: {:ok, Codec.timer(fields)}
   end
 
   @spec cancel(Config.t(), String.t()) :: Weir.result(boolean())
   def cancel(config, id) do
-    with {:ok, answer} <- call(config, HTTP.request("DELETE", path(id))),
+    with {:ok, answer} <- Attempts.call(config, HTTP.request("DELETE", path(id))),
          do: {:ok, Map.fetch!(answer, "cancelled")}
-  end
-
-  defp call(config, request) do
-    with {:error, error} <- Attempts.call(config, request),
-         do: {:error, Error.explain_unknown_path(error)}
   end
 
   defp path(id), do: "/timers/" <> HTTP.escape(id)

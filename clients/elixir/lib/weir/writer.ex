@@ -94,22 +94,14 @@ defmodule Weir.Writer do
         do: write(config, request, key, []),
         else: config |> Attempts.new() |> Attempts.run(request) |> elem(0)
 
-    case result do
-      {:ok, _status, answer} ->
-        warn_if_mixed(config, answer, "a namespace of a transaction")
+    with {:ok, _status, answer} <- result do
+      warn_if_mixed(config, answer, "a namespace of a transaction")
 
-        for {part, result} <- Enum.zip(parts, answer["parts"] || []),
-            part[:delay] || part[:at],
-            do: warn_if_cancelled(config, result)
+      for {part, result} <- Enum.zip(parts, answer["parts"] || []),
+          part[:delay] || part[:at],
+          do: warn_if_cancelled(config, result)
 
-        {:ok, committed(answer)}
-
-      {:error, %Error{reason: :not_found} = error} ->
-        message = "this node is too old for transactions: upgrade weir on all nodes"
-        {:error, %{error | reason: :needs_upgrade, message: message}}
-
-      error ->
-        error
+      {:ok, committed(answer)}
     end
   end
 
