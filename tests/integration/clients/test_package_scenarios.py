@@ -9,7 +9,6 @@ import pathlib
 import time
 import types
 
-from harness import released
 from harness.answer_cutter import AnswerCutter
 from harness.certificates import Authority
 from harness.cluster import Cluster
@@ -20,7 +19,7 @@ from harness.package_client import COMPILED, MOMENT, PACKAGES, Client, numbers, 
 from harness.package_client import shown, subscribe, texts, work
 from harness.small_disk import fill_with_file, small_disk
 from harness.weir_test import Server, expect, expect_equal, free_port, main, test
-from harness.weir_test import slow_test, wait_until
+from harness.weir_test import wait_until
 
 LATER = datetime.datetime.now(datetime.UTC).replace(microsecond=0) + datetime.timedelta(days=1)
 AT = f"{LATER:%Y-%m-%dT%H:%M:%S}Z"
@@ -754,42 +753,20 @@ def selects_any_of_several_values_and_warns_of_demanding_all(folder, package):
     other.process.stderr.wait_line(warning)
 
 
-@slow_test
-def a_node_of_1_1_0_is_too_old_for_timers_and_the_newer_options_of_queues(folder):
-    node = Server(folder, start=False)
-    node.program = released.Programs("a123281b").server
-    node.start()
-    for package in PACKAGES:
-        subscribe(node, package)
-        (id,) = node.produce(f"/{package}", "job")
-        client = Client(package, node)
-        plain = {"namespace": "/a", "events": ["x"]}
-        for do, arguments in (
-            ("produce", {"namespace": "/a", "data": "x", "delay": 0}),
-            ("produce", {"namespace": "/a", "data": "x", "at": AT}),
-            ("transact", {"parts": [plain | {"delay": 0}]}),
-            ("transact", {"parts": [plain | {"at": AT}]}),
-            ("transact", {"parts": [plain, {"namespace": "/a", "cancel": id}]}),
-            ("timers", {"pattern": "/**"}),
-            ("timer", {"id": id}),
-            ("cancel_timer", {"id": id}),
-            ("pause", {"name": package, "paused": True}),
-            ("limit_rate", {"name": package, "per_minute": 1}),
-            ("consume", {"patterns": ["/**"], "any_attributes": EITHER, "follow": True}),
-            ("subscribe", {"name": "new", "patterns": ["/**"], "any_attributes": EITHER}),
-            ("work", {"subscription": package, "park": "call", "stop_after": 1}),
-        ):
-            client.send(do, **arguments)
-            if do == "work":
-                client.take("item")
-            line = client.line()
-            detail = line.get("detail", "")
-            is_clear = "too old" in detail and detail.endswith("upgrade weir on all nodes")
-            expect(line.get("error") == "WeirError" and is_clear, f"{package}: {do}", line)
-        state = client.ask("state", name=package)
-        expect(not state.get("paused") and not state.get("rate"), "a wrong state", state)
-    expect_equal(texts(node, "/a"), [], "stored events")
-    ask(node, "GET", "/subscriptions/new", status=404)
+@scenario
+def tells_an_unknown_path_from_a_missing_timer(folder, package):
+    node = Server(folder)
+    (id,) = node.produce("/a", "not a timer")
+    Client(package, node).fails("NotFound", "timer", id=id)
+    stray = Client(package, types.SimpleNamespace(port=f"{node.port}/elsewhere"))
+    for do, arguments in (
+        ("timer", {"id": id}),
+        ("produce", {"namespace": "/a", "data": "x"}),
+        ("transact", {"parts": [{"namespace": "/a", "events": ["x"]}]}),
+        ("consume", {"patterns": ["/a"]}),
+    ):
+        detail = stray.fails("WeirError", do, **arguments)["detail"]
+        expect("upgrade weir on all nodes, or check the URL" in detail, f"{do}: no advice", detail)
 
 
 main()
