@@ -1,19 +1,17 @@
 #!/usr/bin/env python3
-"""Programs decide by an error's code and detail. Only one file of each client searches its text."""
+"""No program decides by an error's text, but by its code and detail."""
 
 import re
 
 import tidy
 
-OWN_TEXTS = (
-    "proto/model/error_text.c",
-    "clients/elixir/lib/weir/error.ex",
-    "clients/go/errors.go",
-    "clients/java/src/main/java/weir/client/ErrorTexts.java",
-    "clients/js/src/errors.js",
-    "clients/python/weir/_errors.py",
-    "clients/rust/src/error.rs",
+# The only phrases that a line may search for.
+PHRASES = (
+    "there is nothing at this path",  # a node that lacks a path sends no detail
+    "Likely cause: ",  # a message of a package quotes this sentence
+    "before secure TLS connection",  # an error of Node.js, which has no code
 )
+REWORDING = "proto/model/error_text.c"  # it only rewords texts for people
 # These files read the texts of other programs, or weir's own formats.
 OTHER_TEXTS = re.compile(r"/(bucket/|amqp|kafka|postgres|disk_rocksdb|backup_list|command_help)")
 TESTS = re.compile(r"(^|/)tests?/|_test\.go$")
@@ -28,19 +26,22 @@ METHODS = "includes|contains|starts_?[wW]ith|ends_?[wW]ith|strip_prefix|match|ma
 SEARCH = re.compile(
     rf"{TEXT}\??\.({METHODS})\(|{TEXT} =~|[\"'] (not )?in [\w.\[\"]*{TEXT}"
     rf"|(Contains|HasPrefix|CutPrefix|contains\?|starts_with\?|/\.test|re\.search)\(.*{TEXT}"
+    r'|"detail" => "[^"]*" <>|message: "[^"]*" <> _'
 )
 
 
 def check(root: str) -> list[str]:
     found = []
     for path in tidy.files(root, ".c", ".py", ".js", ".go", ".java", ".rs", ".ex"):
-        if path in OWN_TEXTS or OTHER_TEXTS.search(path) or TESTS.search(path):
+        if path == REWORDING or OTHER_TEXTS.search(path) or TESTS.search(path):
             continue
         text, search = tidy.read(root, path), SEARCH
         if path.endswith(".c"):
             text, search = tidy.c_without_comments(text, keep_strings=True), C_SEARCH
         for match in search.finditer(text):
             line = tidy.line_of(text, match.start())
+            if any(phrase in text.split("\n")[line - 1] for phrase in PHRASES):
+                continue
             found.append(f"{path}:{line}: searches a text; add a detail (docs/protocol.md#details)")
     return found
 
@@ -54,9 +55,10 @@ BAD = [
     ("Java", {"clients/java/A.java": 'e.getMessage().matches(".*gone");\n'}),
     ("Rust", {"clients/rust/a.rs": 'error.to_string().starts_with("gone")\n'}),
     ("Elixir", {"clients/elixir/a.ex": 'error.message =~ "gone"\n'}),
+    ("a clause of Elixir", {"clients/elixir/a.ex": 'def a(%{"detail" => "gone" <> _}), do: 1\n'}),
 ]
 GOOD = [
-    ("the one place", {OWN_TEXTS[0]: 'bool a = strstr(text, "needs a token");\n'}),
+    ("an unknown path", {"clients/go/a.go": f'strings.HasPrefix(e.Detail, "{PHRASES[0]}")\n'}),
     ("an address", {"client/a.c": 'bool a = strstr(text, "://");\n'}),
     ("a test", {"tests/unit/a.c": 'bool a = strstr(end->text, "are gone");\n'}),
 ]
