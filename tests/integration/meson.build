@@ -244,19 +244,17 @@ integration_tests = {
   },
   'released': {
     'released': 400,
+    'released_changes': 120,
     'released_cluster': 500,
     'released_copies': 120,
     'released_library': 240,
-    'released_load': 400,
     'released_members': 120,
-    'released_options': 400,
     'released_projections': 120,
     'released_removals': 120,
     'released_rolling': 400,
     'released_sites': 240,
     'released_tests': 900,
-    'released_timers': 120,
-    'released_upgrade': 120,
+    'released_timers': 240,
   },
   'retention': {
     'done_by': 240,
@@ -297,8 +295,8 @@ integration_tests = {
 # All files run with the address sanitizer too, except those about packaging and the manual's site,
 # and those whose released programs and tests cannot work with a sanitized build. The leak checker
 # does not work in a forked child.
-unsanitized = ['embed_exit', 'install', 'packages', 'release', 'released_library', 'released_options',
-               'released_tests', 'site']
+unsanitized = ['embed_exit', 'install', 'packages', 'release', 'released_library', 'released_tests',
+               'site']
 # These also run with the thread sanitizer.
 threaded = ['bad_input', 'blobs', 'boundary', 'causal_order', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'last_id', 'latest', 'lifecycle', 'lifecycle_events', 'links', 'loads', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'retention', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'timers_cli', 'timers_firing', 'timers_http', 'timers_reach', 'timers_removal', 'tls', 'transactions', 'transactions_json', 'trimming']
 # These run in a plain `tests/run`, with only the packages of `deploy/install-deps --quick-tests`.

@@ -99,7 +99,7 @@ def compile_for(jobs: list[Job]) -> None:
             build.compile(sorted(names))
     rotating = [job for job in jobs if job.part in ROTATING and PARTS[job.part].build != ARM]
     if any(job.test.startswith("integration-") for job in rotating):
-        print("== build the released versions")
+        print("== build the last release")
         subprocess.run([sys.executable, "tests/integration/harness/released.py"], check=True)
     if languages := sorted({job.language for job in jobs if job.language}):
         print(f"== prepare {', '.join(languages)}")

@@ -47,7 +47,7 @@ REGULAR = {
 }
 ROTATING = {
     "slow": Part(
-        "browsers, kill loops and released programs", PLAIN, "integration slow", 4, speed="slow"
+        "browsers, kill loops and the last release", PLAIN, "integration slow", 4, speed="slow"
     ),
     "asan": Part(
         "tests again, with the address and undefined behaviour sanitizers",

@@ -10,9 +10,8 @@ from harness.cluster import Cluster, secret_env
 from harness.http_requests import post
 from harness.machines import Network
 from harness.pages import examples
-from harness.released import Programs
 from harness.weir_test import CLI, ENVIRONMENT, SLOWNESS, Server
-from harness.weir_test import expect, expect_equal, main, run_weir, slow_test, test, wait_until
+from harness.weir_test import expect, expect_equal, main, run_weir, test, wait_until
 
 FAILED, NOT_FOUND = 1, 5
 ORDERS = ("--produce", "/orders/**", "--consume", "/orders/**")
@@ -198,23 +197,6 @@ def no_other_node_is_taken_for_the_one_that_was_named(folder):
 # --- Clients ---------------------------------------------------------------------------------
 
 
-@slow_test
-def clients_without_tokens_are_told_to_upgrade(folder):
-    server = Server(folder)
-    released = {"program": Programs("6bf7308").weir}
-    server.weir("access", "add", "shop", *ORDERS)
-    server.weir("produce", "-n", "/orders/7", "-d", "paid", **released)
-    server.weir("access", "on")
-    for command in ("consume", "produce -n /a -d x", "status", "get 1.1"):
-        result = server.weir(*command.split(), status=None, **released)
-        expect(result.status != 0 and "upgrade it" in result.stderr, "no sentence", result)
-    socket = os.path.join(server.data, "socket")
-    expect(result.stderr.rstrip().endswith("--socket DATA_DIR/socket"), "no remedy", result)
-    run_weir("--socket", socket, "consume", **released)
-    server.weir("access", "off")
-    expect_equal(server.weir("consume", "--output", "raw", **released).lines, ["paid"], "events")
-
-
 @test
 def a_token_comes_from_a_file_or_the_environment(folder):
     server = Server(folder)
@@ -268,16 +250,6 @@ def people_and_scripts_see_whether_access_is_on(folder):
                 "access in JSON",
             )
             expect(f"\nAccess:        {access}: " in server.weir("status", env=env).stdout, access)
-
-
-@slow_test
-def nodes_without_tokens_have_a_status_without_access(folder):
-    server = Server(folder, start=False)
-    server.program = Programs("6bf7308").server
-    server.start()
-    expect("access" not in server.status(), "a released node says whether access is on")
-    expect("Access:" not in server.weir("status").stdout, "it says so to people")
-    refused(server, {}, "upgrade it", "access", "list")
 
 
 @test

@@ -11,7 +11,6 @@ import struct
 from harness.cluster import Cluster
 from harness.data_files import copy_data, revert
 from harness.http_requests import ask
-from harness.released import Programs
 from harness.weir_test import (
     SLOWNESS,
     Server,
@@ -448,30 +447,18 @@ def access_is_not_turned_on_without_a_secret(folder):
 
 
 @slow_test
-def a_member_without_tokens_prevents_access_on(folder):
-    with secured(folder, 2) as cluster:
-        cluster[2].program = Programs("6bf7308").server
-        cluster.start()
-        refused = access(cluster[1], ON)
-        expect_equal(refused[3], REFUSED, "error")
-        expect("actor 2" in refused[4] and "upgrade" in refused[4], "which one", refused)
-
-
-@slow_test
-def a_member_without_tokens_is_found_where_not_all_are_linked(folder):
+def access_on_needs_every_member_where_not_all_are_linked(folder):
     with secured(folder, 9) as cluster:
-        cluster[9].program = Programs("6bf7308").server
         cluster.start()
+        cluster[9].stop()
         refused = []
         wait_until(
-            lambda: refused.append(access(cluster[1], ON)) or "upgrade" in str(refused[-1]),
-            "it is found",
+            lambda: refused.append(access(cluster[1], ON)) or "actor 9" in str(refused[-1]),
+            "the absent member is named",
             60,
         )
         expect(all(reply[3] == REFUSED for reply in refused), "it was turned on", refused)
-        expect("actor 9 " in refused[-1][4], "which one", refused)
-        cluster[9].program = cluster[1].program
-        cluster[9].restart()
+        cluster[9].start()
         wait_until(lambda: access(cluster[1], ON)[0] == R_ACCESS, "access is on", 60)
 
 

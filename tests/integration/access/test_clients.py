@@ -14,7 +14,6 @@ from harness.cluster import Cluster, secret_env
 from harness.http_requests import ask
 from harness.metrics import scrape
 from harness.raw_http import answers_in, open_tails, read_to_end, request
-from harness.released import Programs
 from harness.resp_client import Resp, encode
 from harness.weir_test import (
     Server,
@@ -22,7 +21,6 @@ from harness.weir_test import (
     expect_equal,
     main,
     run_weir,
-    slow_test,
     test,
     wait_until,
 )
@@ -375,36 +373,6 @@ def limits_are_set_over_http_and_never_for_administrators(folder: str) -> None:
     server.weir("access", "change", "shop", "--connections", "0", status=2)
     ask(server, "PUT", "/tokens/shop/connections?connections=unlimited", None, admin)
     expect_equal(limits(server), {"admin": None, "shop": None})
-
-
-@test
-def a_limit_needs_format_4(folder: str) -> None:
-    server = Server(folder)
-    server.restart_with_third_format()
-    add_token(server, "shop", *ALL, "--connections", "unlimited")
-    for words in ("add", "mail", *ALL), ("change", "shop"):
-        result = server.weir("access", *words, "--connections", "2", status=1)
-        expect("weir cluster upgrade" in result.stderr, "no remedy", result)
-    expect_equal(limits(server), {"shop": None})
-
-
-@slow_test
-def released_programs_refuse_or_ignore_the_new_parts(folder: str) -> None:
-    programs = Programs("a123281b")
-    server = Server(folder, start=False)
-    own, server.program = server.program, programs.server
-    server.start()
-    add_token(server, "shop", *ALL, "--delegate")
-    expect("upgrade it" in server.weir("clients", status=1).stderr, "no remedy")
-    for words in ("add", "mail", *ALL), ("change", "shop"):
-        result = server.weir("access", *words, "--connections", "2", status=1)
-        expect("newer version" in result.stderr, "no cause", result)
-    server.program = own
-    server.restart()
-    server.weir("cluster", "upgrade", "--yes")
-    server.weir("access", "change", "shop", "--connections", "2")
-    listing = server.weir_start("access", "list", program=programs.weir)
-    listing.stdout.wait_line(r"^shop .*consume \*\*  delegate$")
 
 
 # --- A full node -----------------------------------------------------------------------------

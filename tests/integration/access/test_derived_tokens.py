@@ -12,9 +12,8 @@ from unittest import mock
 
 from harness.http_requests import ask, post
 from harness.pages import Section
-from harness.released import Programs
 from harness.weir_test import ROOT, SLOWNESS, Failure, Process, Server
-from harness.weir_test import expect, expect_equal, main, run_weir, slow_test, test, wait_until
+from harness.weir_test import expect, expect_equal, main, run_weir, test, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "clients", "python"))
 
@@ -182,26 +181,6 @@ def a_visitor_sees_neither_parked_events_nor_tokens(folder):
     ask(server, "GET", f"/event/{parked['id']}", None, bearer(maker))
     ask(server, "GET", f"/event/{parked['id']}", None, visitor, 404)
     ask(server, "GET", "/tokens", None, visitor, 403)
-
-
-@slow_test
-def version_0_3_0_sees_an_ordinary_token(folder):
-    old = Programs("3ccab51")
-    server = Server(folder, start=False)
-    new_server, server.program = server.program, old.server
-    server.start()  # so that the data has a format that it reads
-    said = server.weir("access", "add", "web", *SESSIONS, "--delegate", status=None).stderr
-    expect("newer version" in said, "an old node made a maker", said)
-    server.program = new_server
-    server.restart()
-    maker = server.weir("access", "add", "web", *SESSIONS, "--delegate").stdout.strip()
-    visitor = bearer(weir.derive_token(maker, consume="/sessions/7", lifetime=3600))
-    expect("web" in server.weir("access", "list", program=old.weir).stdout, "the old list")
-    for server.program, status in ((old.server, 401), (new_server, 200)):
-        server.restart()
-        ask(server, "GET", "/events/sessions/7", None, visitor, status)
-        ask(server, "GET", "/events/sessions/7", None, bearer(maker))
-        ask(server, "GET", "/events/other", None, bearer(maker), 403)
 
 
 if __name__ == "__main__":

@@ -12,9 +12,8 @@ import time
 
 from harness.certificates import Authority
 from harness.cluster import Cluster, Node, secret_env
-from harness.released import Programs
-from harness.weir_test import REDUCED, SERVER, SLOWNESS, Server
-from harness.weir_test import expect, expect_equal, main, slow_test, test, wait_until
+from harness.weir_test import REDUCED, SLOWNESS, Server
+from harness.weir_test import expect, expect_equal, main, test, wait_until
 from harness.wire import Closed, Connection, pack, unpack
 
 P_HELLO, P_PROOF = 96, 97
@@ -54,12 +53,11 @@ def events_between_members_cannot_be_read(folder):
 class Member(Server):
     """Dials one address, or is dialled."""
 
-    def __init__(self, folder, name, port=None, program=SERVER):
-        self.program = program
+    def __init__(self, folder, name, port=None, env=None):
         place = os.path.join(folder, name)
         os.mkdir(place)
         peers = [f"--peer-addr=127.0.0.1:{port}"] if port else []
-        super().__init__(place, *peers, env=secret_env(folder))
+        super().__init__(place, *peers, env=secret_env(folder) | (env or {}))
 
     def __enter__(self):
         return self
@@ -68,23 +66,6 @@ class Member(Server):
         self.kill()
 
     cluster_status = Node.cluster_status
-
-
-@slow_test
-def links_with_members_without_tls_stay_plain(folder):
-    released = Programs("6bf7308").server
-    for name, dialled, dialler in (("to", released, SERVER), ("from", SERVER, released)):
-        first = Member(folder, f"{name}-1", program=released)  # so the cluster has format 1
-        first.produce("/a", "x")
-        first.program = dialled
-        with first.restart(), Member(folder, f"{name}-2", first.port, program=dialler) as second:
-            wait_until(lambda n=second: len(n.events()) == 1, "the event is there", 30)
-            new = first if dialled == SERVER else second
-            expect_equal(links(new), [False], "whether links are encrypted")
-            new.env["WEIR_CLUSTER_TLS"] = "required"
-            new.restart()
-            new.process.stderr.wait_line("127.0.0.1:[0-9]+: link refused: .* upgrade the other")
-            expect_equal(links(new), [], "links that are left")
 
 
 class Middle:
@@ -161,9 +142,11 @@ def hide(of_dialler, of_dialled):
     """Makes hellos say that their sender does not encrypt."""
 
     def altered(frame, is_hidden):
+        if not is_hidden:
+            return frame
         hello = unpack(frame[4:])
         expect(hello[ABILITIES] & ENCRYPTS, "a hello without it", hello)
-        hello[ABILITIES] &= ~ENCRYPTS if is_hidden else ~0
+        hello[ABILITIES] &= ~ENCRYPTS
         message = pack(hello)
         return struct.pack(">I", len(message)) + message
 
@@ -194,6 +177,17 @@ def nobody_gets_between_two_members(folder):
             expect_equal(links(first) + links(second), [], f"{name}: links")
             expect_equal(second.status()["events"], 0, f"{name}: events")
             first.process.stderr.wait_line(complaint)
+
+
+@test
+def a_node_that_requires_tls_refuses_a_member_that_does_not_offer_it(folder):
+    with (
+        Member(folder, "first", env={"WEIR_CLUSTER_TLS": "required"}) as first,
+        Middle(first.port, hide(True, False)) as middle,
+        Member(folder, "second", middle.port),
+    ):
+        first.process.stderr.wait_line("link refused: .*cluster_tls: required", 30)
+        expect_equal(links(first), [], "links")
 
 
 class Stranger(Connection):

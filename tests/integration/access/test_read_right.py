@@ -7,12 +7,9 @@ import pathlib
 import sys
 from urllib.parse import quote
 
-from harness.cluster import Cluster
 from harness.http_requests import ask, post
-from harness.released import Programs
 from harness.resp_client import Resp
-from harness.weir_test import ROOT, SERVER, Process, Server, expect, expect_equal, main, slow_test
-from harness.weir_test import test
+from harness.weir_test import ROOT, Process, Server, expect, expect_equal, main, test
 
 sys.path.insert(0, os.path.join(ROOT, "clients", "python"))
 
@@ -145,33 +142,6 @@ def a_listed_literal_name_can_be_given_again(folder: str) -> None:
     for token in by_command, by_http, again, add_token(server, "d", "--read", right):
         expect_equal(readable(server, token), ["/s/**"])
     post(server, "/tokens/e?read=/s/%5C7", b"", admin, 400)
-
-
-@slow_test
-def version_1_0_0_gives_a_reader_nothing(folder: str) -> None:
-    old = Programs("c074c96")
-    with Cluster(folder, 2, start=False) as cluster:
-        cluster[2].program = old.server
-        cluster.start()
-        for node in cluster.nodes.values():
-            said = node.weir("access", "add", "page", "--read", "/jobs/**", status=None)
-            expect(said.status != 0 and not said.stdout, "a token was made", said)
-        cluster[2].program = SERVER
-        cluster[2].restart()
-        cluster.wait_ready()
-        cluster[1].produce("/jobs/a", "1")
-        cluster.wait_equal()
-        page = add_token(cluster[2], "page", "--read", "/jobs/**", "--url", "--expires", "1d")
-        maker = add_token(cluster[2], "web", "--read", "/jobs/**", "--delegate")
-        cluster[2].program = old.server
-        cluster[2].restart()
-        cluster.wait_ready()
-        ask(cluster[2], "GET", "/events/jobs/a", None, bearer(page), 403)
-        ask(cluster[2], "PUT", "/subscriptions/mail", None, bearer(page), 403)
-        visitor = weir.derive_token(maker, read="/jobs/a")
-        ask(cluster[2], "GET", "/events/jobs/a", None, bearer(visitor), 401)
-        expect_equal(readable(cluster[1], visitor), ["/jobs/a"])
-        expect("page" in cluster[1].weir("access", "list", program=old.weir).stdout, "the old list")
 
 
 if __name__ == "__main__":

@@ -15,9 +15,8 @@ import threading
 
 from harness.certificates import Authority
 from harness.cluster import Cluster, secret_env
-from harness.released import Programs
 from harness.weir_test import CLI, ENVIRONMENT, ROOT, SLOWNESS, Process, Server
-from harness.weir_test import expect, expect_equal, main, slow_test, test, wait_until
+from harness.weir_test import expect, expect_equal, main, test, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "clients", "python"))
 
@@ -25,7 +24,6 @@ import weir
 
 ORDERS = ("--produce", "/orders/**", "--consume", "/orders/**")
 NAMES = ("DNS:localhost", "IP:127.0.0.1")
-RELEASED_RECORDS_PER_KEY = 4096
 
 
 def recipes(page, title):
@@ -304,32 +302,6 @@ def commands_survive_a_new_cluster_secret(folder):
         pathlib.Path(env["WEIR_CLUSTER_SECRET_FILE"]).write_text("another secret, as long\n")
         cluster.start()
         clients.expect_working()
-
-
-@slow_test
-def the_key_updates_of_released_nodes_are_accepted(folder):
-    programs = Programs("3ccab51")
-    count = RELEASED_RECORDS_PER_KEY // 61 + 8  # an event of 1 MB takes over 61 records
-    authority = Authority(f"{folder}/authority")
-    files = authority.sign("node", *NAMES)
-    with Cluster(folder, 2, start=False, env=secret_env(folder)) as cluster:
-        secure = ("--tls-certificate", files[0], "--tls-key", files[1])
-        cluster[1].options = [*cluster[1].options, *secure]
-        cluster[1].program = programs.server
-        cluster.start()
-        env = {"WEIR_CA": authority.file}
-        tail = ("consume", "--tail", "--no-reconnect", "--output", "raw", "-n", "/big")
-        reader = cluster[1].weir_start(*tail, env=env)
-        log = cluster[2].process.stderr
-        log.wait_line("linked to actor 1")
-        before = log.text().count("has ended")
-        line = os.urandom(500_000).hex()
-        cluster[1].weir("produce", "-n", "/big", "--lines", "-", env=env,
-                        stdin=(line + "\n") * count, seconds=60)  # fmt: skip
-        expect(reader.stdout.wait_lines(count, 60) == [line] * count, "other events")
-        cluster.wait_equal()
-        expect_equal(log.text().count("has ended"), before, "links that ended")
-        expect("plain text" not in cluster[1].weir("cluster", "status").stdout, "no TLS")
 
 
 def system_rules(folder, rules):

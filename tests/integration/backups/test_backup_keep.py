@@ -5,11 +5,9 @@ import os
 import shutil
 
 from harness.backups import add_point, follow, generations, points, run_restore, shift_times
-from harness.released import Programs
 from harness.s3_server import Action, Request, S3Server
 from harness.terminal import answer_on_terminal
-from harness.weir_test import Server, expect, expect_equal, main, run_weir, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 
 FAILED, CANNOT_CONNECT = 1, 3
 LONG = 60
@@ -24,11 +22,9 @@ def keep_ms(path: str) -> int | None:
     return generations(path)[0]["keep_ms"]
 
 
-def month_old_backup(folder: str, *options: str, is_format_3: bool = False) -> tuple[Server, str]:
+def month_old_backup(folder: str, *options: str) -> tuple[Server, str]:
     """Its second generation has replaced the first 30 days ago."""
     node, path = Server(folder), os.path.join(folder, "backup")
-    if is_format_3:
-        node.restart_with_third_format()
     node.weir("backup", path, "--renew", "1000d", *options)
     node.weir("backup", path, "--renew", "now")
     for generation in "000001", "000002":
@@ -206,23 +202,6 @@ def a_restore_warns_of_a_time_that_may_not_be_meant(folder: str) -> None:
         data = os.path.join(folder, until)
         result = run_restore(path, data, "--until", until, env=env, status=status)
         expect(said in result.stderr if said else "warning" not in result.stderr, until, result)
-
-
-@slow_test
-def version_1_continues_and_restores_a_location_with_records(folder: str) -> None:
-    old = Programs("c074c96")
-    node, path = month_old_backup(folder, "--keep", "365d", is_format_3=True)
-    with open(os.path.join(path, "stopped"), "wb"):
-        pass
-    node.produce("/a", "1")
-    for arguments in (
-        ("backup", path, "--keep", "365d", "--renew", "1000d"),
-        ("backup", "--verify", path),
-        ("restore", path, "--data-dir", os.path.join(folder, "new")),
-    ):
-        node.weir(*arguments, program=old.weir, env={"PATH": os.path.dirname(old.server)})
-    expect_equal(add_point(node, path, "--keep", "365d")["new_events"], 1, "events")
-    run_weir("backup", "--verify", path)
 
 
 if __name__ == "__main__":

@@ -5,7 +5,6 @@ import os
 
 from harness.archives import data_of, events_of
 from harness.cluster import Member
-from harness.released import Programs
 from harness.weir_test import (
     Process,
     Result,
@@ -13,7 +12,6 @@ from harness.weir_test import (
     expect_equal,
     main,
     run_weir,
-    slow_test,
     test,
     wait_until,
 )
@@ -163,20 +161,6 @@ def an_export_without_the_mark_of_a_restore_gets_a_warning(folder: str) -> None:
     said = shop.weir("import", "-", stdin=as_released).stderr
     expect_equal(said.count("export.sales"), 1, f"warnings in {said}")
     expect_equal(texts(shop), ["a", "b"])
-
-
-@slow_test
-def released_programs_continue_and_import_the_export_of_a_restored_cluster(folder: str) -> None:
-    old = Programs("c074c96").weir
-    shop = start_node(folder, "shop")
-    shop.produce("/sales/1", "a")
-    before = restore_after_rm(folder, shop, "/sales/1")
-    for name, options in (("all", ()), ("sales", ("-n", "/sales/*"))):
-        path = os.path.join(folder, name)
-        before.weir("export", path, *options)
-        before.weir("export", path, *options, program=old)
-        shop.weir("import", path, program=old)
-    expect_equal(texts(shop), ["a"])
 
 
 if __name__ == "__main__":

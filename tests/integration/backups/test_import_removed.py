@@ -7,8 +7,7 @@ import subprocess
 
 from harness.cluster import Cluster
 from harness.http_requests import ask
-from harness.released import Programs
-from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
+from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 
 FAILED, USAGE, CONFLICT = 1, 2, 10
 RECORDS = ("-n", "/$weir/imports")
@@ -219,26 +218,6 @@ def numbers_go_on_after_expired_and_removed_events(folder):
     remove(target, "/n")
     imported(target, exported(*events))
     expect_equal(numbers_of(target), [(3, "3")])
-
-
-@slow_test
-def the_imports_of_a_released_version_are_taken_over(folder):
-    old = Programs("3ccab51")
-    target = Server(folder, start=False)
-    target.program = old.server
-    target.start()
-    text = exported(A, B, *((f"{n + 5}.1", "/n", str(n), {"number": n}) for n in (1, 2)))
-    imported(target, text, program=old.weir)
-    target.weir("rm", target.events("-n", "/n")[0]["id"], "--yes")
-    expect("too old to remember" in imported(target, text), "no warning")
-    target.stop()
-    target.program = Server.program
-    target.start()
-    imported(target, text)
-    remove(target, "/a")
-    remove(target, "/n")
-    imported(target, text)
-    expect_equal(data_of(target), ["b"])
 
 
 main()

@@ -11,9 +11,7 @@ from harness.cluster import Member, wait_for_one_cluster
 from harness.http_requests import ask
 from harness.link_tools import FAILURE, GONE, SALES, USAGE, start
 from harness.package_client import Client, remove, scenario, texts
-from harness.released import Programs
-from harness.weir_test import SERVER, Result, expect, expect_equal, main, run_weir, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import SERVER, Result, expect, expect_equal, main, run_weir, test, wait_until
 
 LOSS = "may have seen events that are lost"
 CONTINUE = ("--on-restore", "continue")
@@ -60,10 +58,8 @@ def read(node: Member, query: str, headers: dict | None = None) -> list[str]:
 class Disaster:
     """The backup has "read" and "saved", but not "lost". There are files and HTTP cursors."""
 
-    def __init__(self, folder: str, is_format_3: bool = False) -> None:
+    def __init__(self, folder: str) -> None:
         self.old = start(folder, "old")
-        if is_format_3:
-            wait_until(self.old.restart_with_third_format().may_produce, "the node may produce")
         self.covered_file, self.ahead_file = Path(folder, "covered"), Path(folder, "ahead")
         self.covered = self.advance("read", self.covered_file)
         self.old.produce("/a", "saved")
@@ -372,21 +368,6 @@ def a_move_is_a_restore_and_a_link_for_the_rest(folder: str) -> None:
     link_tools.wait_for(new, "/a", ["early", "late"])
     expect_equal([event["number"] for event in new.events("-n", "/a")], [1, 2])
     expect_equal(consume(new, file).lines, ["late"])
-
-
-@slow_test
-def a_restore_by_version_1_0_0_accepts_cursors_after_the_upgrade(folder: str) -> None:
-    released, case = Programs("c074c96"), Disaster(folder, is_format_3=True)
-    new, file = case.new, case.covered_file
-    new.program = released.server
-    go_live(new)
-    refusal = consume(new, file, *CONTINUE, status=FAILURE)
-    expect("upgrade" in refusal.stderr, "no advice", refusal)
-    new.program = SERVER
-    new.restart()
-    consume(new, file, program=released.weir, status=FAILURE)
-    expect_equal(consume(new, file, "--limit", "1").lines, ["saved"])
-    expect_equal(consume(new, file, program=released.weir).lines, ["new"])
 
 
 if __name__ == "__main__":

@@ -13,7 +13,6 @@ from harness.archives import LIMIT, all_lines, data_of, events_of, keys, lines_o
 from harness.backups import add_point, administrator, follow, generations, restored_events
 from harness.backups import run_restore
 from harness.cluster import Member, wait_for_one_cluster
-from harness.released import Programs
 from harness.s3_server import Request, S3Server
 from harness.weir_test import Result, Server, expect, expect_equal, main, run_weir, slow_test, test
 from harness.weir_test import wait_until
@@ -247,11 +246,9 @@ def fail_over(folder: str, node: Server, name: str) -> Server:
     return restore(folder, name, backup)
 
 
-def ahead(folder: str, is_format_3: bool = False) -> tuple[Server, Server, str]:
+def ahead(folder: str) -> tuple[Server, Server, str]:
     """The archive has a, b and lost. The new node has a, b and c, a child of a."""
     old = Server(folder)
-    if is_format_3:
-        old.restart_with_third_format()
     parent, _ = old.produce("/s/1", "a", "b")
     new = fail_over(folder, old, "lost")
     new.produce("/s/1", "c", options=("--parent", parent))
@@ -526,28 +523,6 @@ def a_replay_finds_a_takeover_that_the_last_file_does_not_repeat(folder: str) ->
     expect_equal(replay(new, archive).lines, ["a", "b", "lost", "c"])
     expect_equal(replay(new, archive, *cursor).lines, ["b", "lost", "c"])
     expect_equal(replay(new, archive, "--from", "@").lines, ["a", "b", "c"])
-
-
-@slow_test
-def version_1_0_0_is_stopped_and_can_use_the_locations(folder: str) -> None:
-    released = Programs("c074c96").weir
-    old, new, archive = ahead(folder, is_format_3=True)
-    backup = f"{folder}/backup-lost"
-    saver = old.weir_start("backup", backup, *FOLLOW, program=released)
-    exporter = old.weir_start("export", archive, *SALES, *FOLLOW, program=released)
-    saver.stderr.wait_line("following", LIMIT)
-    old.produce("/s/1", "last")
-    wait_archived(archive, 4)
-    new.weir("backup", backup, *TAKE)
-    new.weir("export", archive, *SALES, *ACCEPT)
-    old.produce("/s/1", "late")
-    saver.stderr.wait_line("in another one", LIMIT)
-    expect_equal(exporter.wait(LIMIT), FAILED, "the old export's status")
-    run_weir("backup", "--verify", backup, program=released)
-    new.produce("/s/1", "d")
-    new.weir("export", archive, *SALES, program=released)
-    expect_equal(replay(new, archive).lines, ["a", "b", "lost", "last", "c", "d"])
-    says(new.weir("consume", "--archive", archive, program=released, status=FAILED), "another")
 
 
 if __name__ == "__main__":

@@ -37,7 +37,6 @@ from steady_clients import place_subscription
 
 PATIENCE = 60
 LONG_TIMEOUT = "20s"  # so that a busy machine gives no cause up
-VERSION_1_1_0, VERSION_1_2_0 = "a123281b", "0cfb3e91"
 ORDERS = ("-n", "/orders/**")
 SKIPPED = "weir_causes_skipped_total"
 CHUNKS_OF_ACTOR_1 = bytes([104, 0, 1])  # the kind, id and actor, after the head of the array
@@ -114,14 +113,12 @@ class Shop:
 
 
 @contextlib.contextmanager
-def open_shop(
-    folder: str, timeout: str = LONG_TIMEOUT, old: int = 0, version: str = VERSION_1_1_0
-) -> Iterator[Shop]:
-    """The node with the number `old` runs that released version."""
+def open_shop(folder: str, timeout: str = LONG_TIMEOUT, old: int = 0) -> Iterator[Shop]:
+    """The node with the number `old` runs the previous release."""
     options = ("--start-wait=500ms", f"--cluster-timeout={timeout}")
     with Cluster(folder, 3, *options, start=False) as cluster:
         if old:
-            cluster[old].program = Programs(version).server
+            cluster[old].program = Programs().server
         shop = Shop(cluster)
         cluster.start()
         shop.note(1, NUMBERED)
@@ -455,34 +452,6 @@ def a_large_cause_on_a_slow_connection_is_not_given_up(folder: str) -> None:
         expect_nothing_skipped(shop)
 
 
-@slow_test
-def a_member_of_version_1_1_0_works_in_each_role_and_is_upgraded(folder: str) -> None:
-    for old in (1, 2, 3):
-        with open_shop(os.path.join(folder, str(old)), old=old) as shop:
-            cluster = shop.cluster
-            tails = {f"the tail at node {n}": tail(node) for n, node in cluster.nodes.items()}
-            shop.sell(ALL_MIXES * 5)
-            for name, reader in tails.items():
-                steps = read_until(reader, set(shop.steps), name)
-                expect_equal(sorted(steps), sorted(shop.steps), name)
-            expect_nothing_skipped(shop)
-
-            cluster[old].stop(PATIENCE)
-            cluster[old].program = SERVER
-            cluster[old].start()
-            cluster.wait_ready()
-            shop.note(2, NUMBERED)
-            cluster.wait_equal()
-            cluster.check_same_events()
-            # The old member may have given an effect the lower id, so only new orders are judged.
-            earlier, reader = len(shop.steps), tails["the tail at node 3"]
-            read_until(reader, set(shop.steps), "tail")
-            shop.sell_without_causes()
-            shop.supply()
-            steps = read_until(reader, set(shop.steps), "tail")
-            expect_equal(early_payments(steps[earlier:]), [], "payments before their orders")
-
-
 def make_leader(shop: Shop, wanted: int) -> None:
     """Restarts each other leader. The third node misses a numbered event, so it is not elected."""
     cluster = shop.cluster
@@ -505,9 +474,9 @@ def make_leader(shop: Shop, wanted: int) -> None:
     wait_until(leads, f"node {wanted} leads", PATIENCE)
 
 
-def check_order_beside_version_1_2_0(folder: str, old: int) -> None:
+def check_order_beside_the_previous_release(folder: str, old: int) -> None:
     """Each node leads in turn, while node 3 lacks the causes of numbered payments."""
-    with open_shop(folder, old=old, version=VERSION_1_2_0) as shop:
+    with open_shop(folder, old=old) as shop:
         cluster = shop.cluster
         for leader in cluster.nodes:
             make_leader(shop, leader)
@@ -526,18 +495,18 @@ def check_order_beside_version_1_2_0(folder: str, old: int) -> None:
 
 
 @slow_test
-def numbered_effects_wait_if_version_1_2_0_stores_their_causes(folder: str) -> None:
-    check_order_beside_version_1_2_0(folder, old=1)
+def numbered_effects_wait_if_the_previous_release_stores_their_causes(folder: str) -> None:
+    check_order_beside_the_previous_release(folder, old=1)
 
 
 @slow_test
-def numbered_effects_wait_if_version_1_2_0_requests_them(folder: str) -> None:
-    check_order_beside_version_1_2_0(folder, old=2)
+def numbered_effects_wait_if_the_previous_release_requests_them(folder: str) -> None:
+    check_order_beside_the_previous_release(folder, old=2)
 
 
 @slow_test
-def numbered_effects_wait_if_version_1_2_0_lacks_their_causes(folder: str) -> None:
-    check_order_beside_version_1_2_0(folder, old=3)
+def numbered_effects_wait_if_the_previous_release_lacks_their_causes(folder: str) -> None:
+    check_order_beside_the_previous_release(folder, old=3)
 
 
 if __name__ == "__main__":

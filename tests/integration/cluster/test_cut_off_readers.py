@@ -12,7 +12,6 @@ from harness.cluster import Cluster, secret_env
 from harness.connectors import Connector, sqlite_rows
 from harness.http_requests import ask
 from harness.link_tools import arguments, start
-from harness.released import Programs
 from harness.small_disk import RESERVE_BYTES, small_disk
 from harness.webhook_server import Webhook
 from harness.weir_test import expect, expect_equal, main, slow_test, test, wait_until
@@ -182,21 +181,6 @@ def followers_without_a_token_stays_at_the_local_socket(folder):
             os.unlink(os.path.join(cluster[number].data, "socket"))
         ended = cluster[1].weir(*hosts(cluster), "followers", "--check")
         expect("reaches only 1 of 3 members" in ended.stderr, "no warning", ended)
-
-
-@slow_test
-def a_projection_leaves_a_released_node_too(folder):
-    with Cluster(folder, 3, start=False) as cluster:
-        for node in cluster.nodes.values():
-            node.program = Programs("a123281b").server
-        cluster.start()
-        project, rows = projection(folder)
-        Connector(cluster[1], *project, *hosts(cluster))
-        cluster[1].produce("/a", "before")
-        wait_all({"the projection": rows}, "before")
-        cut_off_first(cluster)
-        cluster[2].produce("/a", "majority")
-        wait_all({"the projection": rows}, "before", "majority")
 
 
 @test

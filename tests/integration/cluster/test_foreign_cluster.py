@@ -7,17 +7,15 @@ import uuid
 from harness.cluster import free_base, secret_env
 from harness.http_requests import ask, post
 from harness.package_client import Client, scenario, texts
-from harness.released import Programs
-from harness.weir_test import SERVER, Server, expect, expect_equal, main, run_weir, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import SERVER, Server, expect, expect_equal, main, run_weir, test, wait_until
 
 HEADER = "If-Weir-Cluster"
 
 
-def start_node(folder, name, program=Server.program, port=None, options=()):
-    node = Server(os.path.join(folder, name), *options, start=False)
+def start_node(folder, name, port=None):
+    node = Server(os.path.join(folder, name), start=False)
     os.mkdir(node.folder)
-    node.program, node.port = program, port or node.port
+    node.port = port or node.port
     return node.start()
 
 
@@ -51,14 +49,15 @@ def a_node_without_a_cluster_asks_to_try_again(folder):
     expect_equal(refusal.headers["weir-cluster"], "none")
 
 
-def check_takeover(folder, package, own_program, foreign_program):
+@scenario
+def goes_on_to_its_next_address(folder, package):
     """A foreign node takes the first address, and the own node moves to the second."""
-    own = start_node(folder, "own", own_program)
+    own = start_node(folder, "own")
     second = Server(folder, start=False)
     client = Client(package, own, second)
     client.ask("produce", namespace="/a", data="1")
     own.stop()
-    foreign = start_node(folder, "foreign", foreign_program, own.port)
+    foreign = start_node(folder, "foreign", own.port)
     foreign.produce("/a", "foreign")
     stranger = Client(package, foreign, cluster=str(uuid.uuid4()))
     refusal = stranger.fails("Unavailable", "consume", patterns=["/a"])
@@ -73,8 +72,14 @@ def check_takeover(folder, package, own_program, foreign_program):
 
 
 @scenario
-def goes_on_to_its_next_address(folder, package):
-    check_takeover(folder, package, Server.program, Server.program)
+def a_token_without_monitor_learns_the_cluster(folder, package):
+    own = start_node(folder, "own")
+    token = own.weir("access", "add", "app", "--produce", "/a").lines[0]
+    client = Client(package, own, token=token)
+    client.ask("produce", namespace="/a", data="1")
+    own.stop()
+    start_node(folder, "foreign", own.port).produce("/a", "foreign")
+    client.fails("Unavailable", "produce", namespace="/a", data="2")
 
 
 @scenario
@@ -109,29 +114,6 @@ def a_running_processor_ends_after_a_restore(folder, package):
     expect_equal(running.take("error"), "Unavailable", "the error of a running processor")
     Client(package, restored).ask("process", **copy, idle=0)
     expect_equal(texts(restored, "/out"), ["1"], "the results after its restart")
-
-
-@slow_test
-def the_packages_compare_the_status_of_released_nodes(folder):
-    old, new = Programs("c074c96").server, Server.program
-    for package in ("python", "javascript"):
-        for number, programs in enumerate(((old, old), (old, new), (new, old))):
-            place = os.path.join(folder, f"{package}{number}")
-            os.mkdir(place)
-            check_takeover(place, package, *programs)
-
-
-@slow_test
-def a_token_without_monitor_learns_the_cluster_of_a_released_node(folder):
-    old = Programs("c074c96").server
-    for package in ("python", "javascript"):
-        own = start_node(folder, package, old)
-        token = own.weir("access", "add", "app", "--produce", "/a").lines[0]
-        client = Client(package, own, token=token)
-        client.ask("produce", namespace="/a", data="1")
-        own.stop()
-        start_node(folder, f"foreign-{package}", port=own.port).produce("/a", "foreign")
-        client.fails("Unavailable", "produce", namespace="/a", data="2")
 
 
 main()

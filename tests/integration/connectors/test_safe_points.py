@@ -14,7 +14,6 @@ from harness.backups import Relay
 from harness.cluster import Cluster
 from harness.connectors import WAIT_SECONDS, Connector, once, sqlite_rows
 from harness.postgres_server import Postgres
-from harness.released import Programs, each_version
 from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 from harness.wire import R_PRODUCED, Connection, event
 
@@ -202,19 +201,6 @@ def postgresql_commits_whole_transfers(folder: str) -> None:
     expect(len(commits) > 5 and all(total == "0" for _, total in commits), "halves", commits)
     expect_equal(sum(int(count) for count, _ in commits), 10600)
 
-
-def a_projection_follows_a_node_without_safe_points(folder: str, version: str) -> None:
-    node = Server(folder, start=False)
-    node.program = Programs(version).server
-    node.start()
-    ledger = Ledger(folder, node)
-    follower = Connector(node, *ledger.command)
-    transfer(node, 20000)
-    wait_until(lambda: sqlite_rows(ledger.path, f"SELECT {TOTALS}") == [(20000, 0)], "all entries")
-    follower.stop()
-
-
-each_version(a_projection_follows_a_node_without_safe_points, ["a123281b"])
 
 if __name__ == "__main__":
     main()

@@ -8,8 +8,9 @@ import sys
 import threading
 
 from harness.cluster import Cluster
-from harness.released import Programs, each_version
-from harness.weir_test import ROOT, SERVER, Process, Server, expect, expect_equal, main, test
+from harness.released import Programs
+from harness.weir_test import ROOT, SERVER, Process, Server, expect, expect_equal, main
+from harness.weir_test import slow_test, test
 
 SCRIPT = os.path.join(ROOT, "deploy", "rolling-restart")
 SSH = f"""#!{sys.executable}
@@ -65,11 +66,11 @@ class Handler(socketserver.StreamRequestHandler):
         self.wfile.write(json.dumps(answer).encode())
 
 
-@each_version
-def nodes_are_upgraded_one_after_the_other(folder, version):
+@slow_test
+def nodes_are_upgraded_one_after_the_other(folder):
     with Cluster(folder, 3, start=False) as cluster:
         for node in cluster.nodes.values():
-            node.program = Programs(version).server
+            node.program = Programs().server
         cluster.start()
 
         def restart(node):

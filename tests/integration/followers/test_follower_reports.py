@@ -8,7 +8,6 @@ import time
 
 from harness import backups
 from harness import link_tools
-from harness import released
 from harness.cluster import Cluster
 from harness.http_requests import ask
 from harness.package_client import PACKAGES, Client, remove, scenario
@@ -389,31 +388,6 @@ def reports_and_moves_go_on_at_another_node(folder):
             link_tools.wait_for(node, "/out", ["1"])
             for kind in KINDS:
                 wait_row(node, kind, "ok", lag_events=0)
-
-
-@slow_test
-def followers_work_as_before_with_a_released_node(folder):
-    node = Server(folder, start=False)
-    node.program = released.Programs("c074c96").server
-    node.start()
-    unit = Unit(f"{folder}/notify")
-    follower = backups.follow(node, f"{folder}/backup", env=unit.env)
-    unit.wait("following")
-    node.produce("/in/a", "1", "fail")
-    for package in PACKAGES:
-        Client(package, node).fails("WeirError", "process", **COPY)
-    node.weir("export", f"{folder}/archive/", *ARCHIVE)
-    site = link_tools.start(folder, "site")
-    link = link_tools.link(site, node, "--receive", "/out")
-    first = wait_until(lambda: link_tools.bookmark(node), "the link's bookmark", SECONDS)
-    node.produce("/out", "2")
-    wait_until(lambda: link_tools.bookmark(node)["cursor"] != first["cursor"], "a move", SECONDS)
-    link_tools.wait_for(site, "/out", ["1", "2"])
-    for process in follower, link:
-        link_tools.end(process)
-        expect(not re.search("retry|again", process.stderr.text()), process.stderr.text())
-    listed = node.weir("subscriptions", "list", "--output", "json").json_lines()
-    expect_equal([row["name"] for row in listed], ["export.in", "link.shop"])
 
 
 if __name__ == "__main__":

@@ -12,7 +12,6 @@ from collections.abc import Iterator
 
 from harness.cluster import Member, wait_for_one_cluster
 from harness.http_requests import ask, post
-from harness.released import Programs
 from harness.weir_test import (
     CLI,
     ENVIRONMENT,
@@ -24,7 +23,6 @@ from harness.weir_test import (
     expect_equal,
     main,
     run_weir,
-    slow_test,
     test,
 )
 
@@ -183,21 +181,6 @@ def top_fits_the_window_and_restores_it_after_a_signal(folder: str) -> None:
         top.wait_for(r"\A(.*\n){4}q: quit +\(\d+ more lines")
         top.process.terminate()
         top.expect_end(128 + signal.SIGTERM)
-
-
-class OldServer(Server):
-    def arguments(self) -> list[str]:
-        return [Programs("c074c96").server, *super().arguments()[1:]]
-
-
-@slow_test
-def an_old_node_tells_what_it_can(folder: str) -> None:
-    server = OldServer(folder)
-    park_a_job(server)
-    expect("upgrade it" in server.weir("followers", status=1).stderr, "no remedy")
-    expect_equal(server.weir("subscriptions", "list").lines[1].split()[-2:], ["-", "mail"])
-    page = server.weir("top", "--every", "100ms").stdout
-    expect(re.search(r"^\* +1 +up +- +- +\d", page, re.M) and "upgrade it" in page, page)
 
 
 if __name__ == "__main__":

@@ -10,11 +10,10 @@ from typing import Any
 from harness.cluster import Cluster, damage_tables, secret_env
 from harness.http_requests import ask, post
 from harness.metrics import scrape, wait_for
-from harness.released import Programs
 from harness.resp_client import Resp
 from harness.sick_node import adjustable_env, set_clock_offset
 from harness.small_disk import fill_with_file, small_disk
-from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
+from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 
 Row = dict[str, Any]
 Headers = dict[str, str] | None
@@ -601,27 +600,6 @@ def a_monitor_sees_all_followers_and_nothing_else_of_their_subscriptions(folder:
                 ask(node, method, f"/subscriptions/{LINKS[0]}", None, monitor, 403)
             for action in "next", "reset?from=end":
                 post(node, f"/subscriptions/{LINKS[0]}/{action}", "", monitor, 403)
-
-
-@slow_test
-def a_coordinator_of_version_1_takes_no_reports_and_ignores_notes(folder: str) -> None:
-    with Cluster(folder, 2, start=False) as cluster:
-        new, old = cluster[1], cluster[2]
-        old.program = Programs("c074c96").server
-        cluster.start()
-        new.produce("/jobs", "1")
-        for name in LINKS:
-            create(new, name)
-        cluster.wait_equal()
-        said = {name: post(new, f"/followers/{name}/report", status=None).status for name in LINKS}
-        expect_equal(set(said.values()), {200, 501})
-        for name, row in rows(new).items():
-            expect_row(row, state="ok" if said[name] == 200 else "unknown", lag_events=1)
-        cluster.wait_equal()
-        new.stop()
-        for name in LINKS:
-            expect_row(ask(old, "GET", f"/subscriptions/{name}").json(), lag_events=1)
-        expect("ignoring event" not in old.process.stderr.text(), "the old member complains")
 
 
 if __name__ == "__main__":

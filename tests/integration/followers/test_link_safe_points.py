@@ -12,7 +12,6 @@ from harness.cluster import Cluster
 from harness.fault_proxy import FaultProxy
 from harness.link_tools import SECONDS, end, link, position, start, wait_for_state
 from harness.pages import documented_fields
-from harness.released import Programs, each_version
 from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 from harness.wire import R_PRODUCED, Connection, event
 
@@ -188,19 +187,6 @@ def skipping_a_refused_event_splits_no_other_transfer(folder: str) -> None:
     expect(all(900 < place < 1900 for place in halves), "another transfer is split", halves)
     expect_equal(position(hub)["skipped"], 1)
 
-
-def a_link_follows_a_source_without_safe_points(folder: str, version: str) -> None:
-    site, hub = Server(folder, start=False), start(folder, "hub")
-    site.program = Programs(version).server
-    transfer(site.start(), 20000)
-    process = link(site, hub, *SEND)
-    wait_for_halves(hub, 20000)
-    transfer(site, 2)
-    wait_for_halves(hub, 20002)
-    expect(SPLIT not in process.stderr.text(), "a split is told", process.stderr.text())
-
-
-each_version(a_link_follows_a_source_without_safe_points, ["a123281b"])
 
 if __name__ == "__main__":
     main()

@@ -160,20 +160,6 @@ class Cluster:
             node.start()
         self.wait_ready()
 
-    def restart_with_first_format(self):
-        """As if an older version had founded the cluster."""
-        for node in self.nodes.values():
-            node.stop()
-            node.set_first_format()
-        self.start()
-
-    def restart_with_second_format(self):
-        """As if version 0.3.0 had founded the cluster."""
-        for node in self.nodes.values():
-            node.stop()
-            node.set_second_format()
-        self.start()
-
     def add(self, number, *options):
         """One more node, not started."""
         self.nodes[number] = Node(self, number, options or self.options)

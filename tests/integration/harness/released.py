@@ -1,7 +1,7 @@
-"""Released versions: what they have left in tests/data/released, and their programs, from git.
+"""Released versions: what they left in tests/data/released, and the last one's programs, from git.
 
 A version is known by its commit, which is also the name of its folder there.
-As a script, this file builds all versions in build-released/, so that no test waits for a build.
+As a script, this file builds the last release in build-released/, so that no test waits for that.
 """
 
 import fcntl
@@ -12,14 +12,12 @@ import sys
 import tarfile
 
 if __name__ != "__main__":  # weir_test needs a build of this tree, and the script does not
-    from harness.weir_test import REDUCED, Skip, slow_test, test
+    from harness.weir_test import Skip, test
 
 ROOT = os.path.realpath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 DATA = os.path.join(ROOT, "tests", "data", "released")
-VERSIONS = ("6bf7308", "b3eeece", "3ccab51", "c074c96", "a123281b", "0cfb3e91")  # oldest first
-FORMAT_1_VERSIONS = ("6bf7308", "b3eeece")  # they cannot read cluster format 2
-FORMAT_2_VERSIONS = ("3ccab51",)  # it cannot read cluster format 3
-FORMAT_3_VERSIONS = ("c074c96", "a123281b")  # they cannot read cluster format 4
+RECORDED = ("6bf7308", "b3eeece", "3ccab51", "c074c96", "a123281b", "0cfb3e91", "6a843107")
+PREVIOUS = RECORDED[-1]  # the last release; only its programs are built and run
 EXAMPLES = ("produce", "consume", "respond", "worker")
 TARGETS = ("server/weir-server", "client-cli/weir", *(f"examples/{n}" for n in EXAMPLES))
 OPTIONS = ("-Dbuildtype=debug", "-Ddebug=false", "-Dtests=false", "-Djson=disabled")
@@ -27,41 +25,25 @@ OPTIONS = ("-Dbuildtype=debug", "-Ddebug=false", "-Dtests=false", "-Djson=disabl
 NOT_INHERITED = ("CC", "CC_LD", "CFLAGS", "CPPFLAGS", "LDFLAGS", "LANG", "LC_CTYPE", "LC_MESSAGES")
 
 
-def each_version(check, versions=VERSIONS, is_slow=True):
-    """Registers a test for each version. A test that uses Programs must be slow.
-
-    Under sanitizers, a slow test runs with only the newest of the versions.
-    """
-    for version in versions[-1:] if is_slow and REDUCED else versions:
+def each_recording(check, versions=RECORDED):
+    """Registers a quick test for each version. It may use only the recorded data."""
+    for version in versions:
 
         def one(folder, version=version):
             check(folder, version)
 
         one.__name__ = f"{check.__name__}_{version}"
-        register = slow_test if is_slow else test
-        register(one)
+        test(one)
     return check
 
 
-def each_recording(check):
-    """Registers a quick test for each version. It may use only the recorded data and session."""
-    return each_version(check, is_slow=False)
-
-
-def each_format_1_version(check):
-    return each_version(check, FORMAT_1_VERSIONS)
-
-
-def each_format_2_version(check):
-    return each_version(check, FORMAT_2_VERSIONS)
-
-
-def each_version_since_format_2(check):
-    return each_version(check, [v for v in VERSIONS if v not in FORMAT_1_VERSIONS])
+def each_recording_since(first):
+    """The same decorator, for this version and the later ones."""
+    return lambda check: each_recording(check, RECORDED[RECORDED.index(first) :])
 
 
 def extract(version, folder, name="data"):
-    """Unpacks an archive. In "data", clean/ and killed/ are nodes and *.json what they printed."""
+    """Unpacks an archive. tests/data/released/README.md says what each one holds."""
     with tarfile.open(os.path.join(DATA, version, f"{name}.tar.xz")) as archive:
         archive.extractall(folder)
     return folder
@@ -109,26 +91,26 @@ def run_build_tool(source, *command):
         raise RuntimeError(f"{' '.join(command)} failed in {source}:\n{result.stdout[-6000:]}")
 
 
-def build(version):
-    """Builds the version if necessary. Returns its source folder, which contains build/."""
-    source = os.path.join(ROOT, "build-released", version)
+def build():
+    """Builds the last release if necessary. Returns its source folder, which contains build/."""
+    source = os.path.join(ROOT, "build-released", PREVIOUS)
     os.makedirs(os.path.dirname(source), exist_ok=True)
     with open(source + ".lock", "w", encoding="utf-8") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)  # tests run side by side
         if not os.path.exists(os.path.join(source, "build", "build.ninja")):
-            take_source(version, source)
+            take_source(PREVIOUS, source)
             run_build_tool(source, "meson", "setup", "build", *OPTIONS)
         run_build_tool(source, "ninja", "-C", "build", *TARGETS)
     return source
 
 
 class Programs:
-    """The programs of a version. The tests of all build directories share them."""
+    """The programs of the last release. The tests of all build directories share them."""
 
-    def __init__(self, version):
+    def __init__(self):
         assert os.environ.get("WEIR_TESTS") != "quick", "building a version needs @slow_test"
         try:
-            self.source = build(version)
+            self.source = build()
         except Unavailable as error:
             raise Skip(str(error)) from None
         self.build = os.path.join(self.source, "build")
@@ -140,16 +122,12 @@ class Programs:
 
 
 def main():
-    """Builds the versions named as arguments, or all of them."""
-    for version in sys.argv[1:] or VERSIONS:
-        if version not in VERSIONS:
-            sys.exit(f"usage: released.py [{' | '.join(VERSIONS)}]...")
-        try:
-            print(f"built {os.path.relpath(build(version), ROOT)}", flush=True)
-        except Unavailable as error:
-            print(f"skipped: {error}", flush=True)
-        except RuntimeError as error:
-            sys.exit(str(error))
+    try:
+        print(f"built {os.path.relpath(build(), ROOT)}", flush=True)
+    except Unavailable as error:
+        print(f"skipped: {error}", flush=True)
+    except RuntimeError as error:
+        sys.exit(str(error))
 
 
 if __name__ == "__main__":

@@ -319,33 +319,17 @@ class Server:
         self.stop()
         return self.start()
 
-    def set_first_format(self):
-        """Makes the directory of a stopped node look as if an older version had founded it."""
+    def set_format(self, number):
+        """Gives a stopped node the identity file of a cluster that was founded with this format."""
         path = os.path.join(self.data, "identity")
         with open(path, encoding="utf-8") as file:
             lines = [line for line in file if not line.startswith("cluster-format:")]
+        if number == 1:
+            lines[0] = "format: 2\n"
+        else:
+            lines.append(f"cluster-format: {number}\n")
         with open(path, "w", encoding="utf-8") as file:
-            file.writelines(["format: 2\n", *lines[1:]])
-
-    def set_second_format(self):
-        """The same for version 0.3.0."""
-        self._set_cluster_format(2)
-
-    def set_third_format(self):
-        """The same for versions 1.0.0 and 1.1.0."""
-        self._set_cluster_format(3)
-
-    def restart_with_third_format(self):
-        self.stop()
-        self.set_third_format()
-        return self.start()
-
-    def _set_cluster_format(self, number):
-        path = os.path.join(self.data, "identity")
-        with open(path, encoding="utf-8") as file:
-            lines = [line for line in file if not line.startswith("cluster-format:")]
-        with open(path, "w", encoding="utf-8") as file:
-            file.writelines([*lines, f"cluster-format: {number}\n"])
+            file.writelines(lines)
 
     def rss_bytes(self):
         with open(f"/proc/{self.process.pid}/status", encoding="ascii") as status:

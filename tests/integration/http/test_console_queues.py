@@ -258,24 +258,6 @@ def an_operator_selects_several_types_and_pauses_and_limits_a_subscription(folde
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
 
-def ask_for_the_upgrade(browser, server):
-    visit(browser, server, "timers")
-    browser.wait_for(".banner.warn", "weir cluster upgrade")
-    browser.click("#produce")
-    enter(browser, "namespace", "/mail/1")
-    browser.wait_for(".form-error", "weir cluster upgrade")
-    browser.click("[name=cancel]")
-    visit(browser, server, "subscriptions?name=mail")
-    browser.click("#pause-or-resume")
-    confirm(browser, "delivers nothing")
-    browser.wait_for(".form-error", "weir cluster upgrade")
-    browser.click("[name=cancel]")
-    browser.click("nav a", "Timers")
-    server.weir("cluster", "upgrade", "--yes")
-    browser.wait_for("main:not(:has(.banner)) .empty", "No timers to show")
-    expect_equal(server.events("-n", "/mail/1"), [], "events of the refused timer")
-
-
 def use_weak_tokens(browser, server):
     set_timers(server, "/mail/1?delay=1h", ["mail"])
     set_timers(server, "/secret?delay=1h", ["secret"])
@@ -301,14 +283,11 @@ def use_weak_tokens(browser, server):
 
 
 @slow_test
-def the_console_says_what_to_do_about_an_old_format_and_missing_rights(folder):
+def the_console_says_what_to_do_about_missing_rights(folder):
     server = Server(folder)
-    server.stop()
-    server.set_second_format()
-    server.start()
-    ask(server, "PUT", "/subscriptions/mail?namespace=/mail/**", status=201)
     with Browser(folder) as browser:
-        ask_for_the_upgrade(browser, server)
+        visit(browser, server, "timers")
+        browser.wait_for(".empty", "No timers to show")
         use_weak_tokens(browser, server)
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 

@@ -75,11 +75,6 @@ def unclear_or_unauthorised_requests_remove_nothing(folder):
     delete(server, f"/event/{creation}", 400)
     delete(server, "/events/a", 501, {"If-Match": '"1"'})
     expect_equal(data(server), ["x"])
-    server.stop()
-    server.set_first_format()
-    server.start()
-    expect("cluster upgrade" in delete(server, "/events/a", 501)["detail"], "no remedy is named")
-    expect_equal(data(server), ["x"])
 
 
 @test

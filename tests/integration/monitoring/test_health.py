@@ -9,7 +9,6 @@ from harness.browser import Browser
 from harness.cluster import Cluster, damage_tables
 from harness.http_requests import ask
 from harness.metrics import scrape, wait_for
-from harness.released import Programs
 from harness.resp_client import Resp
 from harness.sick_node import adjustable_env, set_clock_offset, set_sync_ms
 from harness.weir_test import expect, expect_equal, main, slow_test, test, wait_until
@@ -237,54 +236,6 @@ def a_node_that_is_cut_off_shows_an_unknown_lag_instead_of_none(folder):
 
         cluster.proxy.heal()
         wait_until(lambda: (lag_of(node), redis_lag(node)) == (1, 0), "known lags", 30)
-
-
-@slow_test
-def a_full_coordinator_beside_an_old_member_shows_an_unknown_lag(folder):
-    old = Programs("3ccab51")
-    with Cluster(folder, 2, start=False) as cluster:
-        cluster[2].program = old.server
-        cluster.start()
-        names = [f"s{number}" for number in range(20)]
-        for name in names:
-            cluster[2].weir("subscriptions", "create", name, "-n", "/late")
-        cluster.wait_equal()
-        restart_with(cluster[1], FULL)
-        wait_until(lambda: row_of(cluster[2], 1)["is_connected"], "the link", 30)
-        cluster[2].produce("/late", "x")
-        wait_until(lambda: {lag_of(cluster[1], name) for name in names} == {1, None}, "lags", 30)
-
-
-@slow_test
-def the_lag_that_a_full_coordinator_of_an_old_version_counts_is_unknown(folder):
-    old = Programs("3ccab51")
-    with Cluster(folder, 2, start=False) as cluster:
-        cluster[2].program = old.server
-        cluster.start()
-        names = [f"s{number}" for number in range(20)]
-        for name in names:
-            cluster[1].weir("subscriptions", "create", name, "-n", "/late")
-        cluster.wait_equal()
-        restart_with(cluster[2], FULL)
-        wait_until(lambda: row_of(cluster[1], 2)["is_connected"], "the link", 30)
-        wait_until(lambda: {lag_of(cluster[1], name) for name in names} == {0}, "no lag", 30)
-        cluster[1].produce("/late", "x")
-        wait_until(lambda: {lag_of(cluster[1], name) for name in names} == {1, None}, "lags", 30)
-
-
-@slow_test
-def a_member_of_a_version_without_shared_alarms_is_not_shown_as_healthy(folder):
-    old = Programs("3ccab51")
-    with Cluster(folder, 3, start=False) as cluster:
-        cluster[2].program = old.server
-        cluster.start()
-        restart_with(cluster[3], FULL)
-        wait_for_codes(cluster[1], 3, ["disk_full"])
-        wait_until(lambda: row_of(cluster[1], 2)["is_connected"], "a link to the old member")
-        expect_equal(codes_of(cluster[1], 2), None, "the alarms of the old member")
-        expect("actor 2 (versions up to 0.3.0" in status_text(cluster[1]), status_text(cluster[1]))
-        wait_until(lambda: row_of(cluster[2], 3)["is_connected"], "the old member's link")
-        expect_equal(codes_of(cluster[2], 3), None, "the alarms that the old member knows")
 
 
 @slow_test

@@ -2,39 +2,15 @@
 """weir-server --read-only: serves any directory, and writes nothing there."""
 
 import glob
-import hashlib
 import json
 import os
 import shutil
 import subprocess
 
+from harness.read_only import Reader, state_of
 from harness.released import extract
 from harness.small_disk import small_disk
-from harness.weir_test import SERVER, Process, Server, Skip, expect, expect_equal, main, test
-
-
-def state_of(directory):
-    """Every byte and every time stamp but that of the last reading, which file systems keep."""
-    state = {}
-    for path, _, files in os.walk(directory):
-        for name in [".", *files]:
-            name = os.path.join(path, name)
-            status = os.lstat(name)
-            content = b""
-            if os.path.isfile(name):
-                with open(name, "rb") as file:
-                    content = hashlib.sha256(file.read()).digest()
-            key = os.path.relpath(name, directory)
-            state[key] = (content, status.st_mtime_ns, status.st_ctime_ns, status.st_mode)
-    return state
-
-
-class Reader(Server):
-    """A server that only reads."""
-
-    def arguments(self):
-        options = ("--port", str(self.port), "--max-memory", str(self.memory), *self.options)
-        return [SERVER, "--read-only", self.data, *options]
+from harness.weir_test import Process, Server, Skip, expect, expect_equal, main, test
 
 
 def filled(folder):

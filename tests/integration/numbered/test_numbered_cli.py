@@ -7,7 +7,6 @@ import signal
 import subprocess
 
 from harness.cluster import Cluster
-from harness.released import Programs, each_format_1_version
 from harness.weir_test import SERVER, Server, expect, expect_equal, main, run_weir, test
 from harness.weir_test import ENVIRONMENT, wait_until
 from harness.wire import INVALID_EVENT, NUMBERED, Connection, event
@@ -317,19 +316,6 @@ def the_benchmark_produces_numbered_events(folder):
     result = server.weir("bench", "produce", "--expect", "any", "--duration", "1", *options)
     last = [stored(server, f"/numbered/{i}")[-1][0] for i in range(2)]
     expect_equal(sum(last), result.json_lines()[0]["events"])
-
-
-@each_format_1_version
-def a_released_node_refuses_conditions_and_takes_plain_events(folder, version):
-    server = Server(folder, start=False)
-    server.program = Programs(version).server
-    server.start()
-    for options in (("--expect", "any"), ("--key", "k"), ("--producer", "p")):
-        refused = produce(server, "/a", "-d", "x", *options, status=1)
-        expect("too old" in refused.stderr, "no remedy", refused)
-    said = produce(server, "/a", "-d", "plain").stderr
-    expect_equal(said, "Successfully produced 1 event to /a\n")
-    expect_equal(stored(server, "/a"), [(None, "plain")])
 
 
 if __name__ == "__main__":

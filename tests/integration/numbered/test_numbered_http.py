@@ -196,20 +196,6 @@ def a_page_may_send_and_read_the_headers(folder):
 
 
 @test
-def an_old_cluster_needs_the_upgrade(folder):
-    server = Server(folder)
-    server.stop()
-    server.set_first_format()
-    server.start()
-    key = {"Idempotency-Key": "k"}
-    said = refused(server, "/events/a", "x", key, 501)
-    expect("weir cluster upgrade" in said and "?once=no" in said, "no remedy", said)
-    ask(server, "GET", "/events/a?linearizable", status=501)
-    server.weir("cluster", "upgrade", "--yes")
-    post(server, "/events/a", "x", key)
-
-
-@test
 def any_node_answers_as_long_as_there_is_a_majority(folder):
     with Cluster(folder, 3) as cluster:
         first = post_until_answered(cluster[1], "/events/a?expect=none", "k")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Reading numbered events: by number, backwards, linearizably, and with released clients."""
+"""Reading numbered events: by number, backwards, linearizably, and as plain events."""
 
 import json
 import os
@@ -7,12 +7,12 @@ import subprocess
 
 from harness import wire
 from harness.cluster import Cluster
-from harness.released import Programs
-from harness.weir_test import CLI, ENVIRONMENT, Server
-from harness.weir_test import expect, expect_equal, main, slow_test, test, wait_until
+from harness.fewer_features import CHUNKS, EXTEND, LZ4, only_features
+from harness.weir_test import CLI, ENVIRONMENT, Server, expect, expect_equal, main, test, wait_until
 
 NAME = "/accounts/7"
 JSON = ("--output", "json")
+PLAIN = LZ4 | CHUNKS | EXTEND  # the features of a client that knows no numbers
 
 
 def append(node, count, *options, name=NAME):
@@ -226,22 +226,21 @@ def without_numbers(events):
     return [{key: value for key, value in event.items() if key != "number"} for event in events]
 
 
-@slow_test
-def a_released_client_reads_numbered_events_as_plain_ones(folder):
-    old = {"program": Programs("b3eeece").weir}
-    with Cluster(folder, 3) as cluster:
+@test
+def a_client_without_the_feature_reads_numbered_events_as_plain_ones(folder):
+    with Cluster(folder, 3) as cluster, only_features(cluster[1], PLAIN) as env:
         node = cluster[1]
         append_when_led(node, 1, "a")
         append(node, 2, "--key", "k", "--attr", "type=paid")
         cursor_file = ("--cursor-file", os.path.join(folder, "cursor"))
-        first = node.weir("consume", *JSON, *cursor_file, **old)
+        first = node.weir("consume", *JSON, *cursor_file, env=env)
         append_lines(node, map(str, range(3000)))
-        rest = node.weir("consume", *JSON, *cursor_file, **old)
+        rest = node.weir("consume", *JSON, *cursor_file, env=env)
         wanted = without_numbers(node.events())
         expect_equal(first.json_lines() + rest.json_lines(), wanted)
-        expect_equal(node.weir("last", "2", *JSON, **old).json_lines(), wanted[-2:])
-        expect_equal(node.weir("get", wanted[2]["id"], *JSON, **old).json_lines(), [wanted[2]])
-        expect_equal(len(node.weir("namespaces", *JSON, **old).lines), 1)
+        expect_equal(node.weir("last", "2", *JSON, env=env).json_lines(), wanted[-2:])
+        expect_equal(node.weir("get", wanted[2]["id"], *JSON, env=env).json_lines(), [wanted[2]])
+        expect_equal(len(node.weir("namespaces", *JSON, env=env).lines), 1)
 
         # The window is far smaller than the events, so credit that leaks would stall the consumer.
         # At least two of the nodes forward to the coordinator.
@@ -251,25 +250,26 @@ def a_released_client_reads_numbered_events_as_plain_ones(folder):
             each.weir("subscriptions", "reset", "s", "--from", "beginning", "--after",
                       node.cursor())  # fmt: skip
             cluster.wait_equal()
-            got = drain(each, "--batch", "4", **old)
+            with only_features(each, PLAIN) as own_env:
+                got = drain(each, "--batch", "4", env=own_env)
             expect_equal([{k: v for k, v in e.items() if k != "attempt"} for e in got], wanted)
-        node.weir("produce", "--json", "-", stdin=first.stdout, **old)
 
 
-@slow_test
-def a_released_consumer_from_before_the_series_is_sent_no_numbers(folder):
+@test
+def a_consumer_without_the_feature_from_before_the_series_is_sent_no_numbers(folder):
     """It takes whole chunks, which the reset makes the node read, decompress and strip."""
     server = Server(folder)
-    options = ("consume", "--subscription", "s", "--batch", "4", *JSON)
-    consumer = server.weir_start(*options, program=Programs("b3eeece").weir)
-    server.produce("/plain", "first")
-    consumer.stdout.wait_lines(1)
-    append_lines(server, ["z" * 100] * 1000)
-    consumer.stdout.wait_lines(1001)
-    server.weir("subscriptions", "reset", "s", "--from", "beginning")
-    consumer.stdout.wait_lines(2002)
+    with only_features(server, PLAIN) as env:
+        options = ("consume", "--subscription", "s", "--batch", "4", *JSON)
+        consumer = server.weir_start(*options, env=env)
+        server.produce("/plain", "first")
+        consumer.stdout.wait_lines(1)
+        append_lines(server, ["z" * 100] * 1000)
+        consumer.stdout.wait_lines(1001)
+        server.weir("subscriptions", "reset", "s", "--from", "beginning")
+        consumer.stdout.wait_lines(2002)
     events = [json.loads(line) for line in consumer.stdout.lines()]
-    expect_equal({event["attributes"] for event in events}, {None})
+    expect_equal({(event["attributes"], event.get("number")) for event in events}, {(None, None)})
 
 
 if __name__ == "__main__":

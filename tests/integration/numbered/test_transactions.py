@@ -12,8 +12,7 @@ import struct
 
 from harness import http_requests
 from harness import wire
-from harness.cluster import Cluster, Member, wait_for_one_cluster
-from harness.released import Programs, each_format_2_version
+from harness.cluster import Cluster
 from harness.resp_client import Resp
 from harness.weir_test import (
     REDUCED, SERVER, Server, expect, expect_equal, main, run_weir, test, test_seed, wait_until,
@@ -24,7 +23,7 @@ ANY, EXISTS = "any", "exists"
 STORED, REPEATED, CONFLICT = range(3)
 PART_CONFLICT = 4
 PAGE, R_NUMBERED = 23, 79
-DENIED, NO_LEADER, NEEDS_UPGRADE = 45, 46, 47
+DENIED, NO_LEADER = 45, 46
 PARTS_MAX, EVENTS_MAX = 16384, 65536
 
 Part = collections.namedtuple("Part", "step events")
@@ -508,35 +507,6 @@ def a_backup_that_is_made_meanwhile_has_whole_transactions_and_their_keys(folder
     run_weir("restore", path, "--data-dir", restored.data, env={"PATH": os.path.dirname(SERVER)})
     expect_whole(restored.start())
     expect_equal(store_once(restored, pair(0), "0"), REPEATED, "outcome")
-
-
-@each_format_2_version
-def an_older_leader_or_node_refuses_with_advice_and_serves_the_events(folder, version):
-    old = Programs(version).server
-    nodes = [Member(os.path.join(folder, name)) for name in ("one", "two", "three")]
-    nodes[0].program = nodes[1].program = old
-    wait_until(nodes[0].start_with().may_produce, "a cluster is founded")
-    nodes[0].produce("/first", "x", options=("--expect", "any"))
-    wait_for_one_cluster(nodes[0], nodes[1].start_with(nodes[0]), nodes[2].start_with(nodes[0]))
-    new = leader_first(nodes) and nodes[2]
-    new.stop()  # so that an old node leads
-    nodes[0].produce("/first", "y", options=("--expect", "1"))
-    wait_until(new.start().may_produce, "the new node is back", 30)
-    leader, follower = (node for node in leader_first(nodes) if node is not new)
-    expect_refused(ask(new, *pair(0), key="k"), NEEDS_UPGRADE, None, "too old", "upgrade")
-    new.produce("/first", "z", options=("--expect", "2"))
-    line = json.dumps({"namespace": "/t/a", "expect": 0})
-    refused = follower.weir("transact", stdin=line, status=None)
-    expect(refused.status != 0 and "too old for transactions" in refused.stderr, "advice", refused)
-
-    leader.stop()
-    leader.program = SERVER
-    follower.stop()
-    wait_until(leader.start().may_produce, "the first node is upgraded", 30)
-    store_once(new, pair(0), "k")
-    wait_for_one_cluster(leader, new, follower.start())
-    expect_equal(follower.events(), new.events(), "events at the old node")
-    expect_equal(listed_versions(follower), [("/t/a", 1), ("/t/b", 1)])
 
 
 if __name__ == "__main__":

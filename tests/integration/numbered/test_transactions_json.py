@@ -8,15 +8,12 @@ import os
 from harness.cluster import Cluster
 from harness.http_requests import ask, post
 from harness.metrics import scrape
-from harness.released import Programs
 from harness.small_disk import fill_with_file, small_disk
-from harness.weir_test import Server, expect, expect_equal, main, run_weir, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import Server, expect, expect_equal, main, run_weir, test, wait_until
 
 PATH = "/transactions"
 JSON = ("--output", "json")
 FAILED, USAGE, NOT_STORED, CONFLICT = 1, 2, 7, 10
-PREVIOUS = "3ccab51"  # it has numbered events, but no transactions
 
 
 def append(name, version, *data):
@@ -305,19 +302,13 @@ def each_part_needs_its_right_and_a_page_may_read_the_answer(folder):
 
 
 @test
-def a_full_disk_and_an_old_format_store_nothing(folder):
+def a_full_disk_stores_nothing(folder):
     parts = [append("/n", 0, "x")]
     with small_disk(folder, 64) as disk:
         server = Server(disk, memory=512)
         fill_with_file(server, disk)
         send(server, parts, 507)
         expect_words(transact(server, parts, status=FAILED).stderr, "disk")
-    server = Server(folder)
-    server.stop()
-    server.set_first_format()
-    server.start()
-    expect_words(send(server, parts, 501)["detail"], "weir cluster upgrade")
-    expect_words(transact(server, parts, status=FAILED).stderr, "weir cluster upgrade")
 
 
 @test
@@ -363,15 +354,6 @@ def a_transaction_that_a_silent_leader_may_have_is_unknown(folder):
             each.thaw()
         transact(node, parts, "--key", "k", "--timeout", "30s", seconds=40)
         expect_equal([name for name, _, _ in stored(node)], ["/first", "/a", "/b"])
-
-
-@slow_test
-def the_command_advises_to_upgrade_a_released_node(folder):
-    server = Server(folder, start=False)
-    server.program = Programs(PREVIOUS).server
-    server.start()
-    expect_words(transact(server, [append("/a", 0, "x")], status=FAILED).stderr.lower(), "upgrade")
-    send(server, [append("/a", 0, "x")], 404)
 
 
 @test

@@ -4,9 +4,7 @@
 import bisect
 import json
 import os
-import pathlib
 import random
-import re
 import shutil
 import struct
 import subprocess
@@ -14,13 +12,14 @@ import subprocess
 from harness import wire
 from harness.cluster import Cluster
 from harness.http_requests import ask
+from harness.released import extract
 from harness.resp_client import Resp
 from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, test_seed
 from harness.weir_test import CLI, wait_until
 
 APPEND, TRIM_LENGTH, TRIM_BEFORE, DELETE = range(4)
 NEEDS_EVENTS, APPROXIMATE = 1, 2
-DONE, SKIPPED, PLAIN_ONLY, TOO_MANY_GAPS = range(4)
+DONE, SKIPPED, PLAIN_ONLY = range(3)
 R_NUMBERED, R_BARRIER = 79, 86
 ANY = [1]
 GAPS_MAX = 4096
@@ -223,30 +222,21 @@ def newest_removal_length(node):
     return len(json.dumps(removals(node)[-1]))
 
 
-@slow_test
-def the_limit_of_gaps_ends_with_the_upgrade(folder):
-    server = Server(folder)
-    server.stop()
-    identity = pathlib.Path(server.data, "identity")
-    text = re.sub(r"cluster-format: \d+", "cluster-format: 2", identity.read_text(encoding="utf-8"))
-    identity.write_text(text, encoding="utf-8")
-    server.start()
+@test
+def deletes_continue_in_a_namespace_whose_stored_trim_lists_4096_gaps(folder):
+    """The recording has the events 1 to 8,199, without the even numbers up to 8,192."""
+    server = Server(extract("3ccab51", folder, "most_gaps"))
     last = 2 * GAPS_MAX + 7
-    ((_, _, time),) = run(server, step(APPEND, "/a", last))
-    order = [*range(2, 2 * GAPS_MAX + 3, 2), 3, 2 * GAPS_MAX + 2]
-    results = run(server, *[step(DELETE, "/a", number=number, time=time) for number in order])
-    expected = [(DONE, 1, 0)] * GAPS_MAX + [(TOO_MANY_GAPS, 0, 0)] + [(DONE, 1, 0)] * 2
-    expect_equal(results, expected, "results")
     with Resp(server.port) as client:
-        refusal = client.call("XDEL", "/a", f"{time}-{last - 1}")
-        expect("weir cluster upgrade" in refusal, "no remedy", refusal)
+        ids = [entry for entry, _ in client.call("XRANGE", "/a", "-", "+")]
+    times = {int(number): int(time) for time, number in (entry.split(b"-") for entry in ids)}
+    expect_equal(list(times), [*range(1, 2 * GAPS_MAX, 2), *range(2 * GAPS_MAX + 1, last + 1)])
+    late = [last - 1, last - 3, last - 5]
+    expect_equal(sum(delete(server, "/a", times[n], [n]) for n in late), 3, "new gaps")
     server.restart()
-    server.weir("cluster", "upgrade", "--yes")
-    expect_equal(delete(server, "/a", time, [last - 1, last - 3]), 2, "deleted after the upgrade")
-    server.restart()
-    expect_equal(delete(server, "/a", time, [100, 101, 102]), 1, "deleted among the old gaps")
+    expect_equal(delete(server, "/a", times[101], [100, 101, 102]), 1, "deleted among the old gaps")
     expect(newest_removal_length(server) < 8000, "the trim still repeats the old gaps")
-    kept = [n for n in range(1, last + 1, 2) if n not in (3, 101)]
+    kept = [n for n in range(1, last + 1, 2) if n != 101]
     expect_equal(numbers(server, "/a"), kept, "events")
     expect_equal(length(server, "/a"), len(kept), "length")
     expect_equal(run(server, step(TRIM_LENGTH, "/a", number=9))[0][1], len(kept) - 9, "trimmed")

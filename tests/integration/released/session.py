@@ -9,7 +9,7 @@ the same if
 - the exit status is the same,
 - each line of JSON has at least the keys that were recorded, with the same values; of what cannot
   repeat (VARYING) only the type counts,
-- other text is the same, but for lines that were added for people (ADDED);
+- other text is the same;
 - "text" asks for less: "types": of each value only the type counts; "lines": the recorded lines
   are among those that are printed; "any": something is printed;
 - what is said on stderr is for people: it must be there where an error was explained.
@@ -34,7 +34,6 @@ KNOWN = [
     (re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"), "UUID"),
     (re.compile(r"127\.0\.0\.1:\d+"), "ADDRESS"),
 ]
-ADDED = re.compile(r"Attributes: ")  # of `weir consume`, since the first version
 VARYING = re.compile(
     r"_ms$|_us$|_bytes$|_seconds$|^(version|format|connections|subscriptions|index_behind|"
     r"frontier|promised|held|claimed|checked|checksum|total|detail|remark)$"
@@ -158,9 +157,7 @@ def compare_step(recorded, now):
         return
     if recorded["status"] and recorded["stderr"] and not now["stderr"]:
         yield "says nothing about its failure"
-    old, new = (
-        [line for line in step["stdout"] if not ADDED.match(line)] for step in (recorded, now)
-    )
+    old, new = recorded["stdout"], now["stdout"]
     how = recorded.get("text", "same")
     if how == "any":
         if old and not new:
@@ -178,13 +175,11 @@ def compare_step(recorded, now):
                 yield f"printed {one!r}, prints {other!r}"
 
 
-def expect_same(recorded, now, corrected=()):
-    """Failure with every difference, but for values that were corrected: {(run, place): why}."""
-    found = []
-    for one, other in zip(recorded, now):
-        for difference in compare_step(one, other):
-            if not any(
-                run == one["run"] and f"{place} was " in difference for run, place in corrected
-            ):
-                found.append(f"{one['run']}\n      {difference}")
+def expect_same(recorded, now):
+    """Failure with every difference."""
+    found = [
+        f"{one['run']}\n      {difference}"
+        for one, other in zip(recorded, now)
+        for difference in compare_step(one, other)
+    ]
     expect(not found, "a script of that day stumbles:\n    " + "\n    ".join(found))

@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
 """What released versions have left, and what was written against them, keeps working.
 
-tests/data/released has a folder for each version whose formats or answers were new: data that it
-has stored, and a session of scripted commands with its answers. Its programs are built from git.
+tests/data/released has a folder for each release, with data that it has stored. The last release
+also has a session of scripted commands with its answers, and its programs are built from git.
 """
 
 import json
@@ -10,42 +10,9 @@ import os
 import shutil
 
 import session
-from harness.released import DATA, FORMAT_3_VERSIONS, VERSIONS, Programs, each_recording
-from harness.released import each_version, extract
-from harness.weir_test import CLI, SERVER, Server, event_key, expect, expect_equal, main, test
-
-# Wrong results that were corrected since: (command, what differs): why.
-LAG = "the lag counted events that the subscription does not want"
-CORRECTED = {version: {} for version in VERSIONS}
-CORRECTED["6bf7308"] = {
-    ("weir subscriptions show mail --output json", ".lag_events"): LAG,
-    ("weir subscriptions list --output json", ".lag_events"): LAG,
-}
-REPLAYED = 'curl -s -X POST "127.0.0.1:$WEIR_PORT/subscriptions/post/next?wait=20s" > job; '
-REPLAYED += "jq -c '.events[].lease |= type' job"
-CORRECTED["3ccab51"] = {
-    (REPLAYED, ".events[0].attributes"): "a replayed event could not be told from a new one",
-}
-
-NARROWED = "curl -s -w '\\n%{http_code} %{content_type}\\n' "
-NARROWED += """-H "Authorization: Bearer $(cat admin.token)" -X PUT """
-NARROWED += """-d '{"consume":["/bank/**"]}' """
-NARROWED += '"127.0.0.1:$WEIR_PORT/tokens/teller/rights"'
-# Its text now also says which rights the change drops.
-CHANGED = "changed token teller"
-DROPPED = "; it no longer has: produce /bank/**"
-
-# DELETE was a wrong method. Now it is refused because the script is no administrator.
-DELETE = "curl -s -w '\\n%{http_code} %{content_type}\\n' -X DELETE "
-DELETE += '"127.0.0.1:$WEIR_PORT/events/web/a"'
-REFUSED_DELETE = [
-    '{"type":"urn:weir:no_token","title":"Unauthorized","status":401}',
-    "",
-    "401 application/problem+json",
-]
-
-# Streams of events now name their charset; without it, some clients decode them as Latin-1.
-STREAMS = ("200 application/x-ndjson", "200 text/event-stream")
+from harness.released import DATA, PREVIOUS, RECORDED, Programs, each_recording, extract
+from harness.weir_test import CLI, SERVER, Server, event_key, expect, expect_equal, main
+from harness.weir_test import slow_test, test
 
 
 def read_lines(path):
@@ -91,7 +58,8 @@ def check_data(folder, version, name):
 
 @test
 def every_recorded_version_is_tested(_):
-    expect_equal(sorted(VERSIONS), sorted(os.listdir(DATA)), "VERSIONS in released.py")
+    folders = [entry.name for entry in os.scandir(DATA) if entry.is_dir()]
+    expect_equal(sorted(RECORDED), sorted(folders), "RECORDED in released.py")
 
 
 @each_recording
@@ -119,51 +87,27 @@ def a_subscription_goes_on_behind_what_was_done(folder, version):
     expect_equal(got, left, "events that were left")
 
 
-def answers(folder, weir, server_program, steps, keeps_format_3):
+def check_session(folder, weir, program):
+    recorded = session.load(os.path.join(DATA, PREVIOUS, "session.json"))
     server = Server(folder, start=False)
-    server.program = server_program
+    server.program = program
     server.start()
-    if keeps_format_3:
-        server.restart_with_third_format()
-    return session.play(steps, server.port, weir, server_program, folder)
+    session.expect_same(recorded, session.play(recorded, server.port, weir, program, folder))
 
 
-def check_session(folder, version, weir, server):
-    recorded = session.load(os.path.join(DATA, version, "session.json"))
-    # The commands of these versions refuse to back up a format that they do not know.
-    keeps_format_3 = weir != CLI and version in FORMAT_3_VERSIONS
-    if keeps_format_3:
-        recorded = [step for step in recorded if step["run"] != "weir cluster upgrade --yes"]
-    now = answers(folder, weir, server, recorded, keeps_format_3)
-    for step in recorded:
-        if step["run"] == DELETE and server == SERVER:
-            step["stdout"] = REFUSED_DELETE
-        if step["run"] == NARROWED and server == SERVER and DROPPED not in step["stdout"][0]:
-            step["stdout"] = [line.replace(CHANGED, CHANGED + DROPPED) for line in step["stdout"]]
-        if "/events" in step["run"] and server == SERVER:
-            step["stdout"] = [
-                f"{line}; charset=utf-8" if line in STREAMS else line for line in step["stdout"]
-            ]
-    for step in now:
-        if keeps_format_3 and "order=stable" in step["run"]:  # its restart adds a heartbeat
-            step["stdout"] = [line for line in step["stdout"] if '"mark":"heartbeat"' not in line]
-    restarted = {(step["run"], ".members[0].run") for step in recorded if keeps_format_3}
-    session.expect_same(recorded, now, {*CORRECTED[version], *restarted})
+@test
+def scripts_get_the_same_answers(folder):
+    check_session(folder, CLI, SERVER)
 
 
-@each_recording
-def scripts_get_the_same_answers(folder, version):
-    check_session(folder, version, CLI, SERVER)
+@slow_test
+def the_old_command_gets_the_same_answers_from_a_new_server(folder):
+    check_session(folder, Programs().weir, SERVER)
 
 
-@each_version
-def the_old_command_gets_the_same_answers_from_a_new_server(folder, version):
-    check_session(folder, version, Programs(version).weir, SERVER)
-
-
-@each_version
-def the_new_command_gets_the_same_answers_from_an_old_server(folder, version):
-    check_session(folder, version, CLI, Programs(version).server)
+@slow_test
+def the_new_command_gets_the_same_answers_from_an_old_server(folder):
+    check_session(folder, CLI, Programs().server)
 
 
 if __name__ == "__main__":

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Nodes of a released version and new ones in one cluster, while it is upgraded node by node."""
+"""Nodes of the last release and new ones in one cluster, while it is upgraded node by node."""
 
 import contextlib
 import json
@@ -10,9 +10,7 @@ import subprocess
 import threading
 
 from harness.cluster import Cluster, damage_tables, reads_all, secret_env
-from harness.released import FORMAT_1_VERSIONS, FORMAT_2_VERSIONS, FORMAT_3_VERSIONS
-from harness.released import Programs, each_version
-from harness.released import each_version_since_format_2, extract, produce_of_everything
+from harness.released import PREVIOUS, Programs, extract, produce_of_everything
 from harness.weir_test import CLI, SERVER, Failure, Process
 from harness.weir_test import expect, expect_equal, main, slow_test, wait_until
 
@@ -110,19 +108,42 @@ class Load:
         wait_until(is_done, "all work done", 60)
 
 
-@each_version
-def a_cluster_is_upgraded_node_by_node(folder, version):
-    programs = Programs(version)
+def wait_for_formats(cluster, number):
+    for node in cluster.nodes.values():
+        what = f"node {node.number} has format {number}"
+        wait_until(lambda n=node: n.cluster_status()["format"] == number, what, 30)
+
+
+def use_newest_features(cluster, prefix):
+    """A numbered event and a timer at each node."""
+    for node in cluster.nodes.values():
+        name, timeout = f"{prefix}/{node.number}", ("--timeout", "60s")
+        node.weir("produce", "-n", name, "-d", "x", "--expect", "none", *timeout, seconds=70)
+        node.weir("produce", "-n", name, "-d", "y", "--delay", "1ms", *timeout, seconds=70)
+        wait_until(lambda: texts(node, "-n", name) == ["x", "y"], f"the timer of {name}", 60)
+
+
+def check_upgrade(folder, first_format):
+    """Node 1 is upgraded and goes back. Then all nodes are upgraded."""
+    programs = Programs()
     with cluster_of(folder, *[programs.server] * 3) as cluster:
+        for node in cluster.nodes.values():
+            node.stop()
+            node.set_format(first_format)
+        cluster.start()
+        wait_for_formats(cluster, first_format)
         load = Load(cluster, programs)
         load.produce()
         producers = [Producer(cluster, number) for number in cluster.nodes]
-        for node in list(cluster.nodes.values()):
-            node.stop()
+        steps = (1, SERVER), (1, programs.server), (1, SERVER), (2, SERVER), (3, SERVER)
+        for step, (number, program) in enumerate(steps):
+            cluster[number].stop()
             load.produce()
-            node.program = SERVER
-            node.start()
+            cluster[number].program = program
+            cluster[number].start()
+            wait_for_formats(cluster, 4)
             load.produce()
+            use_newest_features(cluster, f"/new/{step}")
         ended = [producer.end() for producer in producers]
         cluster.wait_equal()
         events = [e for e in cluster.check_same_events() if e["namespace"].startswith("/in/")]
@@ -134,26 +155,29 @@ def a_cluster_is_upgraded_node_by_node(folder, version):
         expect(twice <= said, f"{twice} lines are there twice, but producers said {said}")
         load.wanted = stored
         load.wait()
+        for node in cluster.nodes.values():
+            wait_until(lambda n=node: not n.alarms(), f"no alarm at node {node.number}", 30)
+
+
+@slow_test
+def a_cluster_of_format_1_is_upgraded_node_by_node_and_one_goes_back(folder):
+    check_upgrade(folder, 1)
+
+
+@slow_test
+def a_cluster_of_format_3_is_upgraded_node_by_node_and_one_goes_back(folder):
+    check_upgrade(folder, 3)
+
+
+@slow_test
+def a_cluster_of_format_4_is_upgraded_node_by_node_and_one_goes_back(folder):
+    check_upgrade(folder, 4)
 
 
 def run_as(node, program):
     node.stop()
     node.program = program
     node.start()
-
-
-def use_format_of(version, cluster):
-    """Restarts the cluster with the newest format that the version can read."""
-    if version in FORMAT_1_VERSIONS:
-        cluster.restart_with_first_format()
-    elif version in FORMAT_2_VERSIONS:
-        cluster.restart_with_second_format()
-    else:
-        for node in cluster.nodes.values():
-            node.stop()
-            if version in FORMAT_3_VERSIONS:
-                node.set_third_format()
-        cluster.start()
 
 
 def check_names(cluster):
@@ -163,11 +187,10 @@ def check_names(cluster):
         expect(first and all(other == first for other in others), f"{name} differs")
 
 
-@each_version
-def a_node_goes_back_to_the_old_version_and_forward_again(folder, version):
-    programs = Programs(version)
+@slow_test
+def a_node_goes_back_to_the_old_version_and_forward_again(folder):
+    programs = Programs()
     with cluster_of(folder, *[SERVER] * 3) as cluster:
-        use_format_of(version, cluster)
         work = ("consume", "--subscription", SUBSCRIPTION, "-n", "/numbers", "--output", "json")
         produce_of_everything(cluster[1], 200)
         done = ids_of(cluster[1].weir(*work, "-l", "150").lines)
@@ -185,22 +208,8 @@ def a_node_goes_back_to_the_old_version_and_forward_again(folder, version):
 
 
 @slow_test
-def nodes_that_need_tokens_refuse_one_that_goes_back_to_a_version_without_them(folder):
-    with cluster_of(folder, *[SERVER] * 3) as cluster:
-        cluster.restart_with_first_format()
-        cluster[2].weir("access", "on")
-        run_as(cluster[1], Programs("6bf7308").server)
-        wait_until(lambda: cluster[2].has_alarm("version"), "node 1 is refused", 30)
-        cluster[2].weir("access", "off")
-        cluster[2].produce("/a", "x")
-        wait_until(lambda: len(cluster[1].events()) == 1, "node 1 is linked again", 30)
-        cluster.wait_ready()
-        cluster.wait_equal()
-
-
-@each_version
-def old_nodes_join_new_ones_of_their_format_and_the_other_way_round(folder, version):
-    programs = Programs(version)
+def old_nodes_join_new_ones_and_the_other_way_round(folder):
+    programs = Programs()
     for name, first, second in (
         ("new", SERVER, programs.server),
         ("old", programs.server, SERVER),
@@ -209,7 +218,8 @@ def old_nodes_join_new_ones_of_their_format_and_the_other_way_round(folder, vers
         os.mkdir(place)
         with cluster_of(place, first) as cluster:
             produce_of_everything(cluster[1], 200)
-            use_format_of(version, cluster)
+            cluster[1].restart()
+            cluster.wait_ready()
             cluster[1].produce("/a", "after a restart")
             for number, program in ((2, second), (3, first)):
                 set_up(cluster.add(number), program)
@@ -228,11 +238,11 @@ def old_nodes_join_new_ones_of_their_format_and_the_other_way_round(folder, vers
             expect_equal(len(cluster.check_same_events()), 3 * 210 + 5, f"events, {name} first")
 
 
-@each_version
-def an_old_node_joins_data_that_is_as_old(folder, version):
+@slow_test
+def an_old_node_joins_data_that_is_as_old(folder):
     """The first node has become new meanwhile."""
-    programs = Programs(version)
-    extract(version, folder)
+    programs = Programs()
+    extract(PREVIOUS, folder)
     with Cluster(folder, 1, start=False) as cluster:
         os.rename(os.path.join(folder, "killed"), cluster[1].data)
         cluster.start()
@@ -246,10 +256,10 @@ def an_old_node_joins_data_that_is_as_old(folder, version):
         cluster.check_same_events()
 
 
-@each_version
-def old_and_new_nodes_mend_each_other(folder, version):
+@slow_test
+def old_and_new_nodes_mend_each_other(folder):
     letters = random.Random(1)  # they must not compress: a small table holds no data to damage
-    with cluster_of(folder, Programs(version).server, SERVER) as cluster:
+    with cluster_of(folder, Programs().server, SERVER) as cluster:
         cluster[1].produce_lines("/a", (letters.randbytes(500).hex() for _ in range(5000)))
         cluster.wait_equal()
         for node in cluster.nodes.values():
@@ -263,10 +273,10 @@ def old_and_new_nodes_mend_each_other(folder, version):
         cluster.check_same_events()
 
 
-@each_version
-def members_leave_and_are_retired(folder, version):
+@slow_test
+def members_leave_and_are_retired(folder):
     """By the old command, whichever version a node is of."""
-    programs = Programs(version)
+    programs = Programs()
     with cluster_of(folder, programs.server, SERVER, programs.server, SERVER) as cluster:
         for node in cluster.nodes.values():
             node.produce("/a", f"from {node.number}")
@@ -302,9 +312,9 @@ def find_coordinated(cluster):
     return expect(False, "one node coordinates everything", found)
 
 
-@each_version
-def old_and_new_nodes_coordinate_for_each_other(folder, version):
-    programs = Programs(version)
+@slow_test
+def old_and_new_nodes_coordinate_for_each_other(folder):
+    programs = Programs()
     with cluster_of(folder, programs.server, SERVER) as cluster:
         names = find_coordinated(cluster)
         wanted = cluster[1].produce_lines("/in/1", map(str, range(100)))
@@ -368,10 +378,10 @@ class Workers:
             process.kill()
 
 
-@each_version
-def consumers_follow_a_coordinator_that_goes_and_returns(folder, version):
+@slow_test
+def consumers_follow_a_coordinator_that_goes_and_returns(folder):
     """On the way back they leave a node that still runs, so channels end over live links."""
-    old = Programs(version).server
+    old = Programs().server
     with cluster_of(folder, old, SERVER, old, SERVER) as cluster:
         for actor, name in find_coordinated(cluster).items():
             cluster.wait_equal()
@@ -417,10 +427,10 @@ def check_loss_is_told(node, weir, name, cursor):
     expect_equal(node.weir(*read, program=weir).lines, ["kept"], f"events of {name}")
 
 
-@each_version_since_format_2
-def old_and_new_nodes_obey_and_report_each_others_removals(folder, version):
+@slow_test
+def old_and_new_nodes_obey_and_report_each_others_removals(folder):
     """Each command removes events at each node, and reads at each node."""
-    programs = Programs(version)
+    programs = Programs()
     with cluster_of(folder, programs.server, SERVER) as cluster:
         cluster.wait_equal()
         cursor = cluster[1].cursor()
@@ -443,10 +453,10 @@ def old_and_new_nodes_obey_and_report_each_others_removals(folder, version):
         expect_equal(len(cluster.check_same_events()), 4 * len(tops), "events after the swap")
 
 
-@each_version_since_format_2
-def numbers_and_keys_survive_an_upgrade_node_by_node(folder, version):
+@slow_test
+def numbers_and_keys_survive_an_upgrade_node_by_node(folder):
     """The leader is an old node at first and a new one in the end."""
-    programs = Programs(version)
+    programs = Programs()
     with cluster_of(folder, *[programs.server] * 3) as cluster:
         count = 0
         for upgraded in cluster.nodes.values():

@@ -1,13 +1,14 @@
 #!/usr/bin/env python3
-"""Programs that were built with the libweir of a released version: with it and with today's."""
+"""Programs that were built with the libweir of the last release: with it and with today's."""
 
 import glob
 import os
 import re
 import subprocess
 
-from harness.released import Programs, each_version
+from harness.released import Programs
 from harness.weir_test import BUILD, ENVIRONMENT, ROOT, Process, Server, expect, expect_equal, main
+from harness.weir_test import slow_test
 
 COUNT = 500
 LIBRARY = os.path.join(BUILD, "client")
@@ -46,14 +47,14 @@ def check_programs(folder, programs, env):
     expect_equal(done, lines, "work done")
 
 
-@each_version
-def programs_with_their_own_library_work_with_a_new_server(folder, version):
-    check_programs(folder, Programs(version), {})
+@slow_test
+def programs_with_their_own_library_work_with_a_new_server(folder):
+    check_programs(folder, Programs(), {})
 
 
-@each_version
-def programs_work_with_the_new_library(folder, version):
-    programs, env = Programs(version), {"LD_LIBRARY_PATH": LIBRARY}
+@slow_test
+def programs_work_with_the_new_library(folder):
+    programs, env = Programs(), {"LD_LIBRARY_PATH": LIBRARY}
     loaded = subprocess.run(
         ["ldd", programs.example("consume")], env={**ENVIRONMENT, **env},
         stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=10, check=True,
@@ -113,9 +114,9 @@ class Header:
         return subprocess.check_output([program], text=True, timeout=10).splitlines()
 
 
-@each_version
-def the_header_has_the_same_functions_and_types(folder, version):
-    old, new = Header(Programs(version).source), Header(ROOT)
+@slow_test
+def the_header_has_the_same_functions_and_types(folder):
+    old, new = Header(Programs().source), Header(ROOT)
     functions, now = old.functions(), new.functions()
     expect(len(functions) > 50 and len(old.structs) > 20, "the header was not understood")
     for name, text in functions.items():

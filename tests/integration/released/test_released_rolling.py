@@ -1,8 +1,8 @@
 #!/usr/bin/env python3
-"""A cluster of 1.1.0 or later is upgraded as docs/upgrading.md says, while its clients all work.
+"""A cluster of the last release is upgraded as docs/upgrading.md says, while its clients all work.
 
 Access is on, and the clients have only the rights that they need. The workers, the link and the
-projection stay old until the cluster has its new format. Before that, all nodes go back once.
+projection stay old until all nodes are upgraded. Before that, all nodes go back once.
 """
 
 import concurrent.futures
@@ -19,7 +19,7 @@ from typing import Any
 from unittest import mock
 
 from harness.cluster import Cluster, Member, secret_env
-from harness.released import VERSIONS, Programs, each_version
+from harness.released import Programs
 from harness.weir_test import (
     CLI,
     ENVIRONMENT,
@@ -31,6 +31,7 @@ from harness.weir_test import (
     expect_equal,
     main,
     run_weir,
+    slow_test,
     wait_until,
 )
 from upgrade_load import PATIENCE, Producer, check_copies, expect_same, hosts_of
@@ -297,9 +298,6 @@ def restart_as(installation: Installation, node: Member, program: str) -> None:
 
 
 def upgrade_format(*nodes: Member) -> None:
-    status = nodes[0].weir("cluster", "status").stdout
-    is_older = nodes[0].cluster_status()["format"] < NEWEST_FORMAT
-    expect(("weir cluster upgrade" in status) == is_older, "wrong advice on the upgrade", status)
     nodes[0].weir("cluster", "upgrade", "--yes", seconds=PATIENCE)
     expect_equal({node.cluster_status()["format"] for node in nodes}, {NEWEST_FORMAT}, "formats")
 
@@ -314,7 +312,7 @@ def fire_timer(node: Member) -> str:
 def expect_in_order(ids: list[str], events: list[Event], what: str) -> None:
     """Each event is there once, and each namespace has the order of the log.
 
-    Nodes of 1.1.0 keep no causal order, so plain events are ordered only within their actor.
+    Plain events of different actors can be concurrent, so they are ordered only within their actor.
     """
     expect_same(ids, ids_of(events), what)
     places = {id_: place for place, id_ in enumerate(ids)}
@@ -367,18 +365,13 @@ def upgrade_and_check(installation: Installation, old: Programs) -> None:
     cluster, site = installation.cluster, installation.site
     backup = os.path.join(cluster.folder, "backup")
     installation.wait_for_progress()
-    ended = cluster[1].weir("backup", backup, program=old.weir, seconds=PATIENCE, status=None)
-    # Version 1.1.0 can mistake numbered events in flight for events that it will never get.
-    statuses = (0, 9) if old.weir == Programs("a123281b").weir else (0,)
-    expect(ended.status in statuses, "the old backup has failed", ended)
+    cluster[1].weir("backup", backup, program=old.weir, seconds=PATIENCE)
 
     for program in (SERVER, old.server):
         for node in cluster.nodes.values():
             restart_as(installation, node, program)
     for number in (1, 2):
         restart_as(installation, cluster[number], SERVER)
-    if cluster[1].cluster_status()["format"] < NEWEST_FORMAT:
-        cluster[1].weir("cluster", "upgrade", "--yes", status=1, seconds=PATIENCE)
     saved = installation.jobs("done")
     restart_as(installation, cluster[3], SERVER)
     upgrade_format(*cluster.nodes.values())
@@ -404,8 +397,9 @@ def upgrade_and_check(installation: Installation, old: Programs) -> None:
     check_projection(installation, events)
 
 
-def clients_work_while_nodes_format_and_followers_are_upgraded(folder: str, version: str) -> None:
-    old = Programs(version)
+@slow_test
+def clients_work_while_nodes_and_followers_are_upgraded(folder: str) -> None:
+    old = Programs()
     admin_token = pathlib.Path(folder, "admin.token")
     admin_token.touch(0o600)
     admin_token.write_text(ADMIN_TOKEN, "ascii")
@@ -429,11 +423,6 @@ def clients_work_while_nodes_format_and_followers_are_upgraded(folder: str, vers
         for node in nodes:
             node.weir("consume", *INPUT, env={"WEIR_TOKEN": ""}, status=1)
 
-
-each_version(
-    clients_work_while_nodes_format_and_followers_are_upgraded,
-    VERSIONS[VERSIONS.index("a123281b") :],
-)
 
 if __name__ == "__main__":
     main()

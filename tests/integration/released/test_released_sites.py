@@ -18,7 +18,7 @@ import time
 
 from harness.cluster import Cluster, Member
 from harness.http_requests import ask
-from harness.released import VERSIONS, each_version, extract
+from harness.released import each_recording_since, extract
 from released_application import ACCOUNT, load_balance, write_notices
 from harness.resp_client import Resp
 from harness.sick_node import adjustable_env, set_clock_offset
@@ -66,7 +66,7 @@ def check_contents(node, old):
     for name in {event["namespace"] for event in expected}:
         wanted = [event for event in expected if event["namespace"] == name]
         expect_equal(node.events("-n", name), wanted, f"events of {name}")
-    expect_equal(node.cluster_status()["format"], 3, "format")
+    expect_equal(node.cluster_status()["format"], 4, "format")
     node.weir("consume", "-n", "/clicks/a", "--from", "@1.1", "--on-gone", "fail", status=12)
     with Resp(node.port) as client:
         entries = client.call("XRANGE", "jobs", "-", "+")
@@ -157,11 +157,7 @@ def the_archive_is_replayed_continued_and_imported(folder):
     expect_equal(numbers(node.start()), clicks, "imported clicks")
 
 
-def each_application(check):
-    return each_version(check, VERSIONS[VERSIONS.index(VERSION) :], is_slow=False)
-
-
-@each_application
+@each_recording_since(VERSION)
 def an_earlier_point_is_restored(folder, version):
     backup = os.path.join(extract(version, folder, "application"), "backup")
     [generation] = run_weir("backup", "--list", backup, "--output", "json").json_lines()
@@ -169,7 +165,7 @@ def an_earlier_point_is_restored(folder, version):
     expect_equal(numbers(node, "-n", ACCOUNT), [1, 2, 3], "amounts")
 
 
-@each_application
+@each_recording_since(VERSION)
 def the_snapshot_is_used_and_the_processor_continues(folder, version):
     server = Server(extract(version, folder, "application"))
     expect_equal(load_balance(server), (10, [4]), "the balance and the amounts that were read")
@@ -178,7 +174,7 @@ def the_snapshot_is_used_and_the_processor_continues(folder, version):
     expect_equal(numbers(server, "-n", "/notices"), [1, 2, 3, 4], "notices")
 
 
-@each_application
+@each_recording_since(VERSION)
 def a_derived_token_keeps_its_rights_and_its_maker_signs_more(folder, version):
     """Derived tokens expire, so the clock is set to a minute after the recording."""
     tokens = json.loads(read(extract(version, folder, "application"), "tokens.json"))

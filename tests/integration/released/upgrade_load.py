@@ -51,10 +51,8 @@ class Producer:
         self.finishing.set()
         self.thread.join()
         self.process.popen.stdin.close()
-        # A node up to 1.1.0 does not wait for replicas when it stops, which gives status 4.
-        allowed = (0, 4) if "--replicas" in self.process.arguments else (0,)
         status = self.process.wait(PATIENCE)
-        expect(status in allowed, f"the producer of {self.namespace} exited with {status}")
+        expect(status == 0, f"the producer of {self.namespace} exited with {status}")
 
     def check(self, node: Server) -> None:
         """Each acknowledged id has its line. Only a plain producer may store a line twice."""

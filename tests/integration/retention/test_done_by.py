@@ -3,16 +3,13 @@
 
 import base64
 import json
-import os
 import random
 
 from harness.cluster import Cluster
 from harness.http_requests import ask, post
 from harness.metrics import scrape, wait_for
-from harness.released import Programs, each_format_2_version
 from harness.resp_client import Resp
-from harness.weir_test import CLI, SERVER, Server
-from harness.weir_test import expect, expect_equal, main, slow_test, test, wait_until
+from harness.weir_test import CLI, Server, expect, expect_equal, main, slow_test, test, wait_until
 
 USAGE = 2
 RECORDS = "/$weir/subscriptions/mail"
@@ -307,33 +304,6 @@ def wrong_policies_are_refused(folder):
 
 
 @test
-def done_by_needs_format_3(folder):
-    server = Server(folder)
-    server.stop()
-    server.set_second_format()
-    server.start()
-    refusal = set_policy(server, "--done-by", "mail", status=None)
-    expect(refusal.status != 0 and "weir cluster upgrade" in refusal.stderr, "no refusal", refusal)
-
-
-@each_format_2_version
-def an_old_node_refuses_done_by_and_an_old_client_lists_it(folder, version):
-    programs = Programs(version)
-    os.mkdir(f"{folder}/old")
-    old = Server(f"{folder}/old", start=False)
-    old.program = programs.server
-    old.start()
-    refusal = set_policy(old, "--done-by", "mail", "--age", "7d", status=None)
-    expect(refusal.status != 0 and "no policy was set" in refusal.stderr, "no refusal", refusal)
-    expect_equal(old.weir("retention", "list", "--output", "json").lines, [])
-    new = Server(folder)
-    set_policy(new, "--done-by", "mail", "--age", "7d")
-    set_policy(new, "--last", "1", pattern="/state/*")
-    listed = new.weir("retention", "list", "--output", "json", program=programs.weir).json_lines()
-    expect_equal([policy["pattern"] for policy in listed], ["/jobs/**", "/state/*"])
-
-
-@test
 def keep_after_done_holds_a_finished_job_whatever_its_age(folder: str) -> None:
     server = Server(folder)
     create(server, "mail")
@@ -349,34 +319,6 @@ def keep_after_done_holds_a_finished_job_whatever_its_age(folder: str) -> None:
     listed = server.weir("retention", "list", "--output", "json").json_lines()[-1]
     expect_equal(listed["keep_after_done_ms"], 200)
     expect_equal(ask(server, "GET", "/retention?namespace=/jobs/a").json(), listed)
-
-
-@slow_test
-def version_1_0_0_never_enforces_a_policy_without_its_keep_after_done(folder: str) -> None:
-    old = Programs("c074c96")
-    options = ("--done-by", "mail", "--keep-after-done", "1h")
-    with Cluster(folder, 2, start=False) as cluster:
-        cluster[2].program = old.server
-        cluster.start()
-        create(cluster[1], "mail")
-        set_policy(cluster[1], "--done-by", "mail")
-        for node in cluster.nodes.values():
-            said = set_policy(node, *options, status=None)
-            expect(said.status != 0 and "newer than 1.0.0" in said.stderr, "no refusal", said)
-        cluster[2].program = SERVER
-        cluster[2].restart()
-        wait_until(lambda: set_policy(cluster[2], *options, status=None).status == 0, "the policy")
-        said = cluster[2].weir("retention", "list", program=old.weir).stdout
-        expect("--keep-after-done" in said, "the list of the old command", said)
-        cluster.wait_equal()
-        for node in cluster.nodes.values():
-            node.stop()
-            node.program = old.server
-        cluster.start()
-        cluster[1].produce("/jobs/a", "1")
-        work(cluster[1], "mail")
-        wait_for_keeper(cluster[1])
-        expect_equal(data(cluster[1]), ["1"])
 
 
 # --- Unfinished jobs -----------------------------------------------------------------------------

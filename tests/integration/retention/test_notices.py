@@ -18,9 +18,7 @@ from harness.backups import Relay, run_restore
 from harness.cluster import Cluster, damage_tables
 from harness.http_requests import ask, post
 from readers import GONE, FileReader, LinesReader, Readers
-from harness.released import Programs
-from harness.weir_test import ROOT, SERVER, Server, expect, expect_equal, main, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import ROOT, Server, expect, expect_equal, main, slow_test, test, wait_until
 
 sys.path.insert(0, os.path.join(ROOT, "clients", "python"))
 
@@ -480,58 +478,6 @@ def workers_miss_nothing_unnoticed_after_a_backup_that_changed_nodes(folder):
         jobs, notices = take_jobs(restored.start(), "losers", 1)
         restored.stop()
         expect(jobs == ["removed"] or notices, "the worker is not told", location)
-
-
-# --- Members of version 0.3.0 --------------------------------------------------------------------
-
-
-def first_page(node):
-    reader = LinesReader("/a/*")
-    expect_equal(reader.read(node, 1), ["1"], "the first page")
-    return reader
-
-
-def run_as(node, program):
-    node.stop()
-    node.program = program
-    node.start()
-
-
-@slow_test
-def http_cursors_account_for_removals_once_no_member_is_of_version_0_3(folder):
-    old_server = Programs("3ccab51").server
-    with Cluster(folder, 3, start=False) as cluster:
-        new, old = [cluster[1], cluster[2]], cluster[3]
-        old.program = old_server
-        cluster.start()
-        write(cluster, 1, "/a/kept", "1", "2")
-        write(cluster, 1, "/a/user", "removed")
-        remove(cluster[1], "/a/user")
-        readers = [first_page(node) for node in new]
-        old.stop()
-        readers += [first_page(node) for node in new]
-        for node in new:
-            node.restart()
-            readers += [first_page(node) for node in new]
-        old.start()
-        for reader in readers:
-            expect_equal(reader.read(old, goes_on=True), [GONE, "2"], "the old member's page")
-
-        released = first_page(old)
-        run_as(old, SERVER)
-        for node in cluster.running():
-            wait_until(lambda: first_page(node).read(old) == ["2"], "a silent second page", 30)
-        expect_equal(released.read(cluster[1], goes_on=True), [GONE, "2"], "a released cursor")
-        old.stop()
-        for node in new:
-            node.restart()
-            expect_equal(first_page(node).read(node), ["2"], "the page while a member is down")
-
-        old.program = old_server
-        old.start()
-        for node in new:
-            wait_until(lambda: first_page(node).read(node) == GONE, "a plain cursor again", 30)
-            expect_equal(first_page(node).read(old, goes_on=True), [GONE, "2"], "the way back")
 
 
 if __name__ == "__main__":

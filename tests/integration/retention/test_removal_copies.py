@@ -5,11 +5,10 @@ import json
 import os
 import random
 
+from harness.backups import administrator
 from harness.cluster import Cluster, Member, damage_tables, reads_all, wait_for_one_cluster
-from harness.released import Programs
-from harness.weir_test import (
-    SERVER, expect, expect_equal, main, run_weir, slow_test, test, wait_until,
-)  # fmt: skip
+from harness.fewer_features import CHUNKS, LZ4, only_features
+from harness.weir_test import SERVER, expect, expect_equal, main, run_weir, test, wait_until
 
 NOT_REACHED = 9
 
@@ -122,12 +121,13 @@ def an_old_backup_joins_without_the_events_that_were_removed_since(folder):
         expect_equal(member.alarms(), [], "alarms")
 
 
-@slow_test
-def a_released_backup_command_fails_at_a_hole(folder):
+@test
+def a_backup_by_a_client_that_cannot_read_holes_fails_at_one(folder):
     node = alone(folder, "node")
     remove(node, node.produce("/a", "one", "two")[0])
-    backup, program = os.path.join(folder, "backup"), Programs("b3eeece").weir
-    result = node.weir("backup", backup, program=program, status=None)
+    admin = administrator(node)  # without a token, the command would change to the node's socket
+    with only_features(node, LZ4 | CHUNKS) as env:
+        result = node.weir("backup", os.path.join(folder, "backup"), env=env | admin, status=None)
     expect(result.status != 0, "the backup succeeded", result)
     expect("cannot read chunks with holes" in result.stderr, "the cause is not named", result)
     expect("checkpoints" in result.stderr, "the other cause of holes is not named", result)

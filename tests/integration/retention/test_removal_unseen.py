@@ -5,8 +5,7 @@ import os
 
 from harness.cluster import Cluster
 from harness.data_files import copy_data, revert
-from harness.released import Programs
-from harness.weir_test import SERVER, expect, expect_equal, main, slow_test, test, wait_until
+from harness.weir_test import expect, expect_equal, main, test, wait_until
 
 NOT_REACHED = 9
 ALONE = [f"alone {n}" for n in range(5)]
@@ -129,15 +128,10 @@ def removals_take_the_events_of_a_member_that_only_started_alone(folder):
         expect_equal(cluster[1].alarms(), [], "alarms")
 
 
-def remove_by_time_behind_a_seal(folder, program):
-    """Only node 2, which runs the program, has the last events of node 3. Returns what remains."""
-    with Cluster(folder, 3, "--start-wait", "100ms", start=False) as cluster:
-        for node in cluster.nodes.values():
-            node.program = program  # so that the cluster gets a format which it can read
-        cluster.start()
-        cluster[1].program = cluster[3].program = SERVER
-        cluster[3].restart()
-        cluster.wait_ready()
+@test
+def a_removal_by_time_takes_only_older_events_behind_a_seal(folder):
+    """Only node 2 has the last events of node 3."""
+    with Cluster(folder, 3, "--start-wait", "100ms") as cluster:
         first, holder, retired = cluster[1], cluster[2], cluster[3]
         first.stop()
         retired.produce("/a", "older")
@@ -162,24 +156,13 @@ def remove_by_time_behind_a_seal(folder, program):
         first.weir("rm", "--namespace", "/a", "--before", time, "--yes", status=NOT_REACHED)
         holder.start()
         wait_until(lambda: holder.has_alarm("stored_again"), "the events are stored again", 30)
-        for node in (first, holder) if program == SERVER else ():
+        for node in first, holder:
             refused = node.weir("rm", old_id, "--now", "--yes", status=1)
             expect("stored again" in refused.stderr, "the error does not mention the copy")
         holder.restart()
         cluster.wait_equal()
         cluster.check_same_events()
-        return texts(first)
-
-
-@test
-def a_removal_by_time_takes_only_older_events_behind_a_seal(folder):
-    expect_equal(remove_by_time_behind_a_seal(folder, SERVER), ["newer"], "events")
-
-
-@slow_test
-def a_released_member_keeps_the_newer_events_behind_a_seal(folder):
-    remains = remove_by_time_behind_a_seal(folder, Programs("3ccab51").server)
-    expect_equal(remains, ["older", "newer"], "events")
+        expect_equal(texts(first), ["newer"], "events")
 
 
 if __name__ == "__main__":

@@ -7,9 +7,7 @@ from datetime import datetime
 
 from harness.cluster import Cluster
 from harness.http_requests import ask
-from harness.released import Programs
-from harness.weir_test import SERVER, Server, expect, expect_equal, main, run_weir
-from harness.weir_test import slow_test, test, wait_until
+from harness.weir_test import SERVER, Server, expect, expect_equal, main, run_weir, test, wait_until
 
 HOUR_MS = 3600 * 1000
 SLACK_MS = 20 * 1000  # a copy gets its timestamp a moment after its time to live was computed
@@ -62,7 +60,7 @@ def every_interface_sets_it_and_shows_it(folder):
 
 
 @test
-def malformed_times_and_format_1_are_refused(folder):
+def malformed_times_are_refused(folder):
     server = Server(folder)
     for text in ("0s", "-1s", "", "10", "36501d", "forever", "ephemeral", "time:10", "last:1"):
         refused(server, "--ttl", "produce", "-n", "/a", "--ttl", text, status=USAGE)
@@ -70,12 +68,6 @@ def malformed_times_and_format_1_are_refused(folder):
     for value in ("0", "-1", "1.5", '"1h"'):
         ask(server, "POST", "/events/a", '{"ttl_ms":%s}' % value, LINES, status=400)
     ask(server, "POST", "/events/a?attr=$ttl=12345678", "x", status=400)
-    server.stop()
-    server.set_first_format()
-    server.start()
-    refused(server, "cluster upgrade", "produce", "-n", "/a", "--ttl", "1h")
-    refused(server, "cluster upgrade", "access", "add", "t", "--trim", "/a")
-    ask(server, "POST", "/events/a?ttl=1h", "x", status=501)
     expect_equal(data(server), [])
 
 
@@ -170,19 +162,6 @@ def imported_events_end_with_their_originals(folder):
     fresh.start()
     wait_for_data(fresh, ["long"])
     expect_equal(fresh.events(), [original], "events")
-
-
-@slow_test
-def a_released_client_reads_such_events_and_tokens(folder):
-    old = Programs("b3eeece").weir
-    server = Server(folder)
-    server.produce("/a", "x", options=("--ttl", "1h"))
-    server.weir("access", "add", "web", "--produce", "**", "--trim", "/a")
-    expect("web" in server.weir("access", "list", program=old).stdout, "the token is not listed")
-    printed = server.weir("consume", "--output", "json", program=old).stdout
-    server.weir("produce", "--json", "-", "--copy", stdin=printed)
-    original, copy = server.events()
-    expect_same_end(copy, original)
 
 
 main()

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Parking at once, pausing, rate limits and "any of", and how version 1.1.0 refuses them."""
+"""Parking at once, pausing, rate limits and "any of"."""
 
 import json
 import os
@@ -8,18 +8,15 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.cluster import Cluster
-from harness.http_requests import ask, post
+from harness.http_requests import ask
 from harness.http_subscriptions import create, data_of, settle, show, take
-from harness.released import Programs
 from harness.resp_client import Resp
 from harness.webhook_server import Webhook
 from harness.weir_test import (
-    SERVER,
     Server,
     expect,
     expect_equal,
     main,
-    slow_test,
     test,
     wait_until,
 )
@@ -545,81 +542,6 @@ def a_subscription_keeps_its_alternatives_and_refuses_a_narrower_worker(folder: 
         expect_equal(server.weir(*worker, *narrower, status=1).lines, [])
     wider = (*ANY_AB, "--attr-any", "type=C")
     expect_equal(server.weir(*worker, *wider).lines, ["A1", "B1", "A2", "B3"])
-
-
-# --- Version 1.1.0 --------------------------------------------------------------------------------
-
-
-def expect_refusals(node: Server, is_old: bool) -> None:
-    """The node has the events of produce_types, and the subscription "s" for all of them."""
-    for options in ("--pause",), ("--resume",), ("--rate", "1/1d"), ("--pause", "--attempts", "3"):
-        said = node.weir("subscriptions", "set", "s", *options, status=1).stderr
-        expect("newer than 1.1.0" in said, "no remedy", said)
-    for options in {"paused": True}, {"rate": "1/1d"}:
-        patch(node, status=400 if is_old else 501, **options)
-    create(node, "t", 400 if is_old else 501, attr_any=["type=A"])
-    node.weir("subscriptions", "create", "t", *ANY_AB, status=1)
-    for name in "s", "t":
-        words = ("consume", "--subscription", name, "--stop-when-empty", *ANY_AB)
-        expect_equal(node.weir(*words, status=1).lines, [])
-    ask(node, "GET", "/subscriptions/t", status=404)
-    if is_old:
-        expect_equal(node.weir("consume", *ANY_AB, status=1).lines, [])
-        ask(node, "GET", "/events/a?attr-any=type=A", status=400)
-    else:
-        expect_equal(node.weir("consume", *ANY_AB, *RAW).lines, ["A1", "B1", "A2", "B3"])
-
-    leased = take(node)
-    body = json.dumps({"leases": [leased[0]["lease"]]})
-    refusal = post(node, "/subscriptions/s/park", body, status=None)
-    expect(refusal.status in ((404, 405) if is_old else (501,)), "the refusal", refusal)
-    settle(node, "extend", leased)
-    settle(node, "return", leased)
-    words = ("exec", "--subscription", "s", "--park-status", "1", "--", "sh", "-c", "cat; false")
-    result = node.weir(*words, status=1)
-    expect_equal(len(result.stdout), 2, "the data of all runs")
-    expect("was not parked" in result.stderr, "exec is silent", result)
-    expect_equal((show(node)["attempts"], node.events("-n", "/$weir/parked/s")), (10, []))
-
-
-@slow_test
-def version_1_1_0_refuses_each_feature_and_so_does_its_cluster_until_the_upgrade(
-    folder: str,
-) -> None:
-    old = Programs("a123281b")
-    with Cluster(folder, 2, start=False) as cluster:
-        cluster[2].program = old.server
-        cluster.start()
-        create(cluster[1], "s", namespace="/a")
-        produce_types(cluster[1])
-        cluster.wait_equal()
-        expect_refusals(cluster[2], is_old=True)
-        expect_refusals(cluster[1], is_old=False)
-        cluster[1].weir("cluster", "upgrade", "--yes", status=1)
-
-        cluster[2].stop()
-        cluster[2].program = SERVER
-        cluster[2].start()
-        cluster.wait_ready()
-        patch(cluster[2], status=501, paused=True)
-        cluster[1].weir("cluster", "upgrade", "--yes")
-        cluster.wait_ready()
-        expect(patch(cluster[2], paused=True)["paused"], "it is not paused")
-
-
-@slow_test
-def the_command_of_1_1_0_lists_and_serves_a_subscription_with_the_new_options(folder: str) -> None:
-    old = Programs("a123281b")
-    server = Server(folder)
-    produce_types(server)
-    create(server, "s", namespace="/a", attr_any=["type=A", "type=B"])
-    patch(server, paused=True, rate="1000/1s")
-    for words in ("list",), ("show", "s"), ("reset", "s", "--from", "beginning"):
-        server.weir("subscriptions", *words, program=old.weir)
-    expect("paused" in server.weir("followers", program=old.weir).stdout, "the state")
-    patch(server, paused=False)
-    words = ("consume", "--subscription", "s", "--stop-when-empty", *RAW)
-    expect_equal(server.weir(*words, program=old.weir).lines, ["A1", "B1", "A2", "B3"])
 
 
 main()

@@ -7,11 +7,9 @@ from typing import Any
 
 from harness.cluster import Cluster
 from harness.http_requests import ask, post
-from harness.released import Programs
 from harness.resp_client import Resp
 from harness.terminal import answer_on_terminal
-from harness.weir_test import Result, Server, expect, expect_equal, main, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import Result, Server, expect, expect_equal, main, test, wait_until
 
 FAILED, USAGE = 1, 2
 LOSS = "skips 5 unfinished jobs, and lets the policy of /jobs/** remove 3 of them for good"
@@ -278,20 +276,6 @@ def a_deletion_reports_only_the_jobs_that_it_gives_up(folder: str) -> None:
     set_policy(server, "link.s")
     server.weir("link", "reset", *link, "--send", "/new/**")
     log.wait_line('subscription="link.s" .*"a link does this when it replaces its bookmark"$')
-
-
-@slow_test
-def a_node_of_1_0_0_refuses_a_dry_run_and_still_resets(folder: str) -> None:
-    server = Server(folder, start=False)
-    server.program = Programs("c074c96").server
-    server.start()
-    change(server, "create", "mail", "-n", "/jobs/**")
-    server.produce("/jobs/a", "1")
-    for words in ("reset", "mail", "--from", "end"), ("delete", "mail"):
-        said = change(server, *words, "--dry-run", status=None)
-        expect(said.status != 0 and "newer than 1.0.0" in said.stderr, "no refusal", said)
-    expect_equal(ask(server, "GET", "/subscriptions/mail").json()["lag_events"], 1)
-    expect_equal(change(server, "reset", "mail", "--from", "end").stdout, "reset mail\n")
 
 
 if __name__ == "__main__":

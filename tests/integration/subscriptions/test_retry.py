@@ -373,18 +373,6 @@ def a_redis_group_is_refused_with_advice(folder):
 
 
 @test
-def an_old_format_is_refused_with_advice(folder):
-    server = Server(folder)
-    server.stop()
-    server.set_second_format()
-    server.start()
-    create(server)
-    for words in (("retry", "s"), ("discard", "s", "--yes")):
-        refused = server.weir("subscriptions", *words, status=None)
-        expect(refused.status != 0 and "cluster upgrade" in refused.stderr, "no advice", refused)
-
-
-@test
 def retries_reach_consumers_at_every_node_and_outlast_their_coordinator(folder):
     with Cluster(folder, 3) as cluster:
         create(cluster[1])

@@ -9,10 +9,8 @@ from concurrent.futures import ThreadPoolExecutor, as_completed
 from harness.cluster import Cluster
 from harness.http_requests import ask, post
 from harness.http_subscriptions import create, data_of, settle, show, take
-from harness.released import Programs
 from harness.resp_client import Resp
-from harness.weir_test import SERVER, Server, expect, expect_equal, main, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 HOUR_MS = 3600000
 KEYS = ("attempts", "ack_wait_ms", "concurrency", "retry_delay_ms", "retry_delay_max_ms")
@@ -261,36 +259,6 @@ def a_running_exec_learns_of_a_change(folder: str) -> None:
     patch(server, attempts=77)
     server.produce("/a", "job")
     worker.stderr.wait_line("attempt .* of 77", 30)
-
-
-@slow_test
-def a_member_of_version_1_0_0_prevents_changes_and_can_still_read_them(folder: str) -> None:
-    old = Programs("c074c96")
-    with Cluster(folder, 2, start=False) as cluster:
-        cluster[2].program = old.server
-        cluster.start()
-        create(cluster[1], "s", 501, retry_delay="1s")
-        create(cluster[1], "s")
-        cluster.wait_equal()
-        create(cluster[1], "s", 200, retry_delay="1s")
-        consume = ("consume", "--stop-when-empty", "--retry-delay", "1s", "--subscription")
-        cluster[1].weir(*consume, "s")
-        change = ("subscriptions", "set", "s", "--retry-delay", "1s")
-        for number, words in (1, change), (2, change), (1, (*consume, "t")):
-            said = cluster[number].weir(*words, status=None)
-            expect(said.status != 0 and "newer than 1.0.0" in said.stderr, "no refusal", said)
-        cluster[2].program = SERVER
-        cluster[2].restart()
-        wait_until(lambda: cluster[1].weir(*change, status=None).status == 0, "the change")
-        cluster[1].weir("subscriptions", "reset", "s", "--from", "end")
-        cluster.wait_equal()
-        for node in cluster.running():
-            node.weir("subscriptions", "list", program=old.weir)
-        cluster[2].program = old.server
-        cluster[2].restart()
-        cluster[2].weir("subscriptions", "show", "s")
-        rows = [ask(node, "GET", "/subscriptions").json() for node in cluster.running()]
-        expect_equal(rows[0]["generation"], rows[1]["generation"])
 
 
 if __name__ == "__main__":

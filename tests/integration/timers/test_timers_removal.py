@@ -352,23 +352,16 @@ def claim_format_3(location):
 
 
 @test
-def a_restore_recognises_format_4_by_its_events(folder):
-    create = ("subscriptions", "create", "s", "-n", "/t/**")
-    for n, (commands, expected) in enumerate((
-        ([create], 3),
-        ([create, ("subscriptions", "set", "s", "--pause")], 4),
-        ([(*create, "--attr-any", "a=b")], 4),
-        ([("produce", "-n", "/t/a", "-d", "x", "--delay", "1h")], 4),
-    )):  # fmt: skip
-        server = Member(os.path.join(folder, str(n))).start()
-        location = os.path.join(server.folder, "backup")
-        for command in commands:
-            server.weir(*command)
-        server.weir("backup", location)
-        server.kill()
-        claim_format_3(location)
-        identity = pathlib.Path(restore(server.folder, location).data, "identity").read_text()
-        expect_words(identity, f"cluster-format: {expected}\n")
+def a_backup_that_claims_too_low_a_format_keeps_its_timers(folder):
+    server, location = Member(folder).start(), os.path.join(folder, "backup")
+    server.produce("/t/a", "x", options=("--delay", "1h"))
+    timers = waiting(server)
+    server.weir("backup", location)
+    claim_format_3(location)
+    node = restore(folder, location).start()
+    wait_until(node.may_produce, "a cluster is founded")
+    expect_equal((len(timers), waiting(node)), (1, timers), "the waiting timers")
+    expect_equal(node.cluster_status()["format"], 4, "format")
 
 
 if __name__ == "__main__":
