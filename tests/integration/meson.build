@@ -247,6 +247,7 @@ integration_tests = {
     'released_changes': 120,
     'released_cluster': 500,
     'released_copies': 120,
+    'released_formats': 240,
     'released_library': 240,
     'released_members': 120,
     'released_projections': 120,
