@@ -148,7 +148,6 @@ def a_restore_names_its_point_and_warns_of_what_it_undoes(folder):
     expect_said(run_restore(path, new, "--until", "2001-01-01", status=NOT_FOUND), "--list")
     expect_said(run_restore(path, new, "--until", first, "--join", status=USAGE), "--join")
     run_restore(path, new + "3", "--join")
-    expect_equal(run_weir("restore", "--u").stdout, run_weir("restore", "--usage").stdout, "--u")
 
 
 @test

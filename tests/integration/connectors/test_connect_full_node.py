@@ -67,7 +67,7 @@ def it_drains_over_several_runs_and_trusts_no_moved_bookmark(folder: str) -> Non
         said = once(node, *arguments, env=env, status=FAILED).stderr
         expect(MARKER in said and "cannot route" in said, "another cause", said)
         wait_left(node, ["three", "four"], env)
-        admin("retention", "delete", "/mail/**", "--yes")
+        admin("retention", "delete", "/mail/**")
         node.weir("subscriptions", "reset", "process.mail", "--from", "end", "--yes")
         once(node, *declared("runs", "/mail/b"), env=env, status=FAILED)
         expect_equal(taken("runs"), ["one", "two", "three"])

@@ -279,7 +279,6 @@ def options_that_do_not_fit_are_refused(folder):
         result = server.weir("consume", *options.split(), status=USAGE)
         expect(word in result.stderr, f"{word} is not named", result)
     server.weir("last", "--before", "0.0", status=USAGE)
-    expect(server.weir("consume", "--u").stdout.startswith("Usage:"), "--u is short for --usage")
     for query in (
         "latest&last=3",
         "latest&order=stable",

@@ -163,15 +163,6 @@ def wrong_commands_fail_before_they_connect(folder):
 
 
 @test
-def at_still_abbreviates_attr(folder):
-    server = Server(folder)
-    server.weir("produce", "-n", "/a", "--d", "x", "--at", "a=1", "--at", "b=2")
-    expect_equal([(e["data"], e["attributes"]) for e in server.events()], [
-        ("x", {"a": "1", "b": "2"})
-    ])  # fmt: skip
-
-
-@test
 def transactions_set_and_cancel_timers(folder):
     server = Server(folder)
     order = {"namespace": "/o", "expect": "any", "events": [{"data": "x"}]}

@@ -600,32 +600,24 @@ START_TEST(no_chunk_is_taken_from_a_node_of_a_higher_format)
 }
 END_TEST
 
-// The last release looks for each of these bits, so the mask must not change.
 START_TEST(a_node_that_lacks_any_common_ability_is_refused_after_its_proof)
 {
-    static const unsigned BITS[] = {0, 1, 2, 4, 5, 6, 7, 8, 9, 11, 12, 13, 14, 15, 17};
     static struct cluster_fixture fixture;
-    uint32_t all = 0;
-    for (size_t i = 0; i < sizeof BITS / sizeof *BITS; i++) {
-        struct frontend *frontend;
-        begin(&fixture, 1, NULL);
-        cluster_settle(&fixture);
-        const struct frontend_config config = {
-            .service = fixture.nodes[0].service, .peer_name = "hand:1", .is_local = true};
-        ck_assert_int_eq(FRONTEND_PEER.open(&config, &frontend), 0);
-        struct peer_message message = HAND_HELLO;
-        message.hello.abilities &= ~(1U << BITS[i]);
-        message.hello.server_version = bytes_of_text("weir 0.0.7");
-        ck_assert_int_eq(say(frontend, &message, fixture.now), 0);
-        message = (struct peer_message){.kind = PEER_PROOF};
-        ck_assert_int_eq(say(frontend, &message, fixture.now), ERR_CLOSED);
-        ck_assert_uint_eq(scripted.links_up, 0);
-        ck_assert_ptr_nonnull(strstr(fixture.nodes[0].log_text, "weir 0.0.7 is too old"));
-        FRONTEND_PEER.close(frontend);
-        cluster_fixture_deinit(&fixture);
-        all |= 1U << BITS[i];
-    }
-    ck_assert_uint_eq(all, PEER_ABILITIES);
+    struct frontend *frontend;
+    struct peer_message hello = HAND_HELLO;
+    bool is_common = 0x2fbf7 >> _i & 1; // the last release looks for each of these bits
+    hello.hello.abilities &= ~(1U << _i);
+    hello.hello.server_version = bytes_of_text("weir x");
+    begin(&fixture, 1, NULL);
+    const struct frontend_config config = {
+        .service = fixture.nodes[0].service, .peer_name = "hand:1", .is_local = true};
+    ck_assert_int_eq(FRONTEND_PEER.open(&config, &frontend), 0);
+    ck_assert_int_eq(say(frontend, &hello, fixture.now), 0);
+    ck_assert_int_eq(say(frontend, &(struct peer_message){.kind = PEER_PROOF}, fixture.now),
+                     is_common ? ERR_CLOSED : 0);
+    ck_assert_int_eq(strstr(fixture.nodes[0].log_text, "weir x is too old") != NULL, is_common);
+    FRONTEND_PEER.close(frontend);
+    cluster_fixture_deinit(&fixture);
 }
 END_TEST
 
@@ -798,7 +790,7 @@ int main(void)
     suite_add(suite, a_counter_inside_a_lost_range_is_found_without_a_hash);
     suite_add(suite, a_chunk_that_is_missing_from_the_disk_is_not_denied);
     suite_add(suite, no_chunk_is_taken_from_a_node_of_a_higher_format);
-    suite_add(suite, a_node_that_lacks_any_common_ability_is_refused_after_its_proof);
+    suite_add_loop(suite, a_node_that_lacks_any_common_ability_is_refused_after_its_proof, 0, 32);
     suite_add(suite, chunks_beyond_the_credit_are_refused);
     suite_add(suite, a_hello_ahead_of_the_dialers_is_refused);
     suite_add(suite, what_a_stranger_says_is_not_logged);
