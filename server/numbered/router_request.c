@@ -186,6 +186,14 @@ enum trims_wait router_await_trims(struct router *router, struct numbered_reques
     return TRIMS_WAIT_FIRST;
 }
 
+// The protocol promises NO_LEADER to a native client without FEATURE_ACCOUNTED.
+static enum wire_error full_error(const struct numbered_request *request)
+{
+    bool is_plain_client = numbered_request_stops_others(request) &&
+                           !(request->queued.session->features & FEATURE_ACCOUNTED);
+    return is_plain_client ? WIRE_NO_LEADER : WIRE_DISK_FULL;
+}
+
 int router_find_refusal(const struct router *router, struct reason *cause_out)
 {
     struct reason why;

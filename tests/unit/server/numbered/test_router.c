@@ -529,14 +529,21 @@ START_TEST(later_barriers_do_not_keep_a_refused_produce_waiting)
 }
 END_TEST
 
-START_TEST(full_follower_names_its_disk_and_forwards_nothing)
+START_TEST(full_follower_tells_clients_without_features_to_move_on)
 {
+    bool is_redis = _i == 1;
+    if (is_redis) {
+        session_set_failing_alone(routed.clients[1]);
+    } else {
+        session_set_features(routed.clients[1], FEATURE_ACCOUNTED);
+    }
     routed_follow(1);
     routed.is_full = true;
-    uint64_t refused = routed_produce(0);
-    assert_error(refused, WIRE_DISK_FULL);
-    ck_assert_ptr_nonnull(strstr(routed.answers[refused].text, "the disk is full"));
+    uint64_t plain = routed_produce(0);
+    assert_error(plain, WIRE_NO_LEADER);
+    ck_assert_ptr_nonnull(strstr(routed.answers[plain].text, "the disk is full"));
     assert_error(routed_produce(1), WIRE_DISK_FULL);
+    assert_error(routed_produce(2), WIRE_DISK_FULL);
     ck_assert_uint_eq(routed.forwarded_count, 0);
 }
 END_TEST
@@ -770,7 +777,7 @@ int main(void)
     tcase_add_loop_test(test_case, failure_of_one_request_does_not_pause_the_others, 0, 2);
     tcase_add_test(test_case, later_barriers_do_not_keep_a_refused_produce_waiting);
     tcase_add_test(test_case, full_follower_fails_a_barrier_at_once_unless_it_holds_the_head);
-    tcase_add_test(test_case, full_follower_names_its_disk_and_forwards_nothing);
+    tcase_add_loop_test(test_case, full_follower_tells_clients_without_features_to_move_on, 0, 2);
     tcase_add_loop_test(test_case, request_that_waited_long_does_not_shorten_the_time_of_later_ones,
                         0, 2);
     tcase_add_test(test_case, native_produce_behind_one_that_has_timed_out_is_unknown_too);
