@@ -360,6 +360,13 @@ static int fetch_after_barrier(struct backup_fetch *fetch, bool *is_partial_out)
     return status;
 }
 
+// A node of the last release may still run with a format that has no timers.
+static bool needs_barrier(const struct backup_fetch *fetch)
+{
+    enum { FORMAT_WITH_TIMERS = 4 };
+    return fetch->may_lack_timers && fetch->list->format >= FORMAT_WITH_TIMERS;
+}
+
 int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *source,
                      bool *is_partial_out)
 {
@@ -368,7 +375,7 @@ int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *sou
     int status = fetch_round(fetch, source, is_partial_out);
     fetch->may_lack_timers |= misses_series(fetch->list);
     for (int round = 1;
-         status == 0 && (fetch->has_holes || fetch->may_lack_timers) && !*is_partial_out; round++) {
+         status == 0 && (fetch->has_holes || needs_barrier(fetch)) && !*is_partial_out; round++) {
         if (round == ROUNDS_MAX && fetch->is_catching_up) {
             cli_say("this node is still catching up, and its backup could lack timers. The last "
                     "complete backup is kept: run the command again later, or at another node");
@@ -382,8 +389,8 @@ int backup_fetch_all(struct backup_fetch *fetch, const struct backup_source *sou
                     "newest removals");
             break;
         }
-        status = fetch->may_lack_timers ? fetch_after_barrier(fetch, is_partial_out)
-                                        : fetch_next_round(fetch, is_partial_out);
+        status = needs_barrier(fetch) ? fetch_after_barrier(fetch, is_partial_out)
+                                      : fetch_next_round(fetch, is_partial_out);
     }
     if (status == 0 && fetch->has_holes) {
         status = note_rest_as_missing(fetch);
