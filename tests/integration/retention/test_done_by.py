@@ -308,7 +308,8 @@ def keep_after_done_holds_a_finished_job_whatever_its_age(folder: str) -> None:
     server = Server(folder)
     create(server, "mail")
     server.produce("/jobs/a", "1", "2")
-    said = set_policy(server, "--done-by", "mail", "--keep-after-done", "1h", "--keep", "1ms").stdout
+    limits = ("--done-by", "mail", "--keep-after-done", "1h", "--keep", "1ms")
+    said = set_policy(server, *limits).stdout
     expect("by mail, then for 1 hour more, and until they are 1 milli" in said, "the answer", said)
     finish(server, "mail", "1")
     wait_for_keeper(server)

@@ -147,7 +147,8 @@ static struct census count_disk(void)
     disk_iterator_close(strands);
     ck_assert_uint_eq(count_keys(LOG_CHUNKS, ""), census.totals.chunks);
     ck_assert_uint_eq(count_keys(LOG_ARRIVALS, ""), census.totals.chunks);
-    ck_assert_uint_eq(count_keys(LOG_META, META_SYSTEM), census.system_chunks);
+    ck_assert_uint_eq(count_keys(LOG_META, META_SYSTEM) + count_keys(LOG_META, META_REMOVAL_CHUNKS),
+                      census.system_chunks);
     ck_assert_uint_eq(status_now().events, census.totals.events);
     ck_assert_uint_eq(status_now().bytes, census.totals.bytes);
     ck_assert_uint_eq(status_now().chunks, census.totals.chunks);

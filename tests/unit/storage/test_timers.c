@@ -224,7 +224,7 @@ START_TEST(a_start_and_the_index_do_not_grow_with_the_targets)
     sweep_all();
     ck_assert(!has_event(timers[0].place.id) && has_event(timers[1].place.id));
     ck_assert(!has_event(timers[77].place.id));
-    ck_assert_uint_eq(count_keys(META_SYSTEM), 1); // the removal
+    ck_assert_uint_eq(count_keys(META_SYSTEM), 0); // not even the removal
     ck_assert_int_eq(index_flush(world.log.store->index, false), 0);
     ck_assert_uint_le(index_namespaces_count(world.log.store->index), 4096 + 2);
     const struct store_status before = status_now();
