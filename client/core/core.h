@@ -12,7 +12,6 @@
 
 struct core;
 
-// Zero values mean the defaults.
 // The features that the client uses without looking at the node's hello.
 enum {
     NODE_FEATURES_REQUIRED = FEATURE_EXTEND | FEATURE_NUMBERS | FEATURE_ACCOUNTED |
@@ -20,6 +19,7 @@ enum {
                              FEATURE_QUEUES,
 };
 
+// Zero values mean the defaults.
 struct core_config {
     const char *name;          // of the program, for the node's log; copied by the call
     struct bytes token;        // TOKEN_LENGTH bytes, or none; copied by the call

@@ -184,12 +184,12 @@ struct reply_status {
     uint64_t disk_free_bytes;
     uint64_t index_behind;
     struct bytes alarms;       // "code: text" lines (alarm.h)
-    uint32_t format;           // of the cluster (format.h); 0: the node is too old to say
-    uint64_t log_bytes;        // the log's files; 0: the node is too old to say this and the rest
+    uint32_t format;           // of the cluster (format.h); 0: not said
+    uint64_t log_bytes;        // the log's files; 0: this and the rest are not said
     uint64_t removals_pending; // removals that wait to be swept
     uint64_t compaction_bytes; // swept, and waiting to leave the files
-    bool has_user_counts; // false: the node is too old to count them, or the token may not see them
-    uint64_t user_events; // `events` and `namespaces` without weir's own
+    bool has_user_counts;      // false: the token may not see them
+    uint64_t user_events;      // `events` and `namespaces` without weir's own
     uint64_t user_namespaces;
     struct bytes missing_removals; // a cursor as text, or empty; only with `has_user_counts`
     uint64_t resident_bytes;       // of the process; 0: unknown. Only with `has_user_counts`
@@ -217,7 +217,7 @@ struct reply_cluster {
     struct bytes text;    // what a command did; VERIFY: the verdict
     struct bytes members; // cluster rows (cluster_row.h)
     struct bytes alarms;  // "code: text" lines
-    uint32_t format;      // format.h; 0: the node is too old to say this and the rest
+    uint32_t format;      // format.h; 0: this and the rest are not said
     uint16_t leader;      // of numbered produces; 0: the node knows none
     uint16_t voters[VOTERS_MAX];
     uint32_t voters_count;

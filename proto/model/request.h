@@ -377,7 +377,7 @@ enum change_mode {
     CHANGE_HARMLESS = 3, // counted, and refused if a policy would remove unfinished jobs
 };
 
-// On the wire, the mode is a part of `which`, so that older nodes refuse a dry run.
+// On the wire, the mode is a part of `which`.
 enum { CHANGE_MODE_FACTOR = 16 };
 
 // The events that the owner of a bookmark has left out.

@@ -1,5 +1,5 @@
 // The attribute final=true, which marks the last piece of some content. It is an ordinary
-// attribute, so every client, link and older node carries it.
+// attribute, so every client and link carries it.
 #pragma once
 
 #include "proto/model/attribute_match.h"

@@ -42,11 +42,11 @@ enum subscribe_option {
     OPTION_ATTRIBUTES_ANY = 28,
 };
 
-// The kind of a NACK that parks. Older nodes would skip a further element, and deliver again.
+// The kind of a NACK that parks.
 // The kinds from 32 to 127 are taken by peers and by replies.
 enum { WIRE_KIND_PARK = 128 };
 
-// The `which` of a TUNE with a pause or a rate, so that older nodes answer UNSUPPORTED.
+// The `which` of a TUNE with a pause or a rate.
 enum { WIRE_TUNE_MORE = 8 };
 
 enum entry_kind {

@@ -255,7 +255,7 @@ static void pack_subscribe(struct pack *pack, const struct request *request, str
     pack_after(pack, &request->subscribe.after);
     pack_options(pack, &request->subscribe);
     if (has_accounted) {
-        pack_bin(pack, request->subscribe.accounted); // older nodes would refuse it as an option
+        pack_bin(pack, request->subscribe.accounted);
     }
 }
 

@@ -1,5 +1,5 @@
 // The value is ID@CLUSTER. The id comes first and has a fixed length, so clients can find the later
-// of two values by comparing strings. Older versions ignore the header.
+// of two values by comparing strings.
 
 #include "server/frontend/http/last_id_header.h"
 
