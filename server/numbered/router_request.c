@@ -216,7 +216,8 @@ void router_refuse_if_full(struct router *router)
         struct numbered_request *request = numbered_request_of(link);
         if (!request->is_barrier) {
             router_fail_because(router, request,
-                                refusal == ERR_FULL ? WIRE_DISK_FULL : WIRE_NO_LEADER, cause.text);
+                                refusal == ERR_FULL ? full_error(request) : WIRE_NO_LEADER,
+                                cause.text);
         }
     }
 }
