@@ -27,8 +27,7 @@ void target_refused(struct replica *replica, const struct target *target, uint32
                     target->address);
     } else if (refusal == REFUSAL_VERSION) {
         alarm_raise(&replica->alarms, ALARM_VERSION, subject,
-                    "%s and this node have no version of the peer protocol or no format of the "
-                    "cluster in common, so they "
+                    "%s and this node run versions of weir that cannot work together, so they "
                     "exchange nothing. Upgrade the older one",
                     target->address);
     }
