@@ -111,8 +111,8 @@ void machine_freeze(struct machine *machine, int64_t ns);
 void machine_stall_index(struct machine *machine, int64_t ms);
 void machine_slow_syncs(struct machine *machine, int64_t ms_max); // each takes at least an eighth
 
-// With a sick member, the store times its syncs as in store_run_commit, and so notices a slow disk.
-// The sync is the wait for the commit's step.
+// The store times its syncs as in store_run_commit, and so notices a slow disk. The sync is the
+// wait for the commit's step.
 void machine_begin_sync(struct machine *machine);
 void machine_end_sync(struct machine *machine);
 

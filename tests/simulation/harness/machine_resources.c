@@ -30,9 +30,8 @@ void machine_slow_syncs(struct machine *machine, int64_t ms_max)
 
 void machine_begin_sync(struct machine *machine)
 {
-    struct world *world = machine->world;
-    if (world->options.has_sick_member && !happening_is_set(&machine->commit)) {
-        machine->store->commit->virtual_now = &world->schedule.now;
+    if (!happening_is_set(&machine->commit)) {
+        machine->store->commit->virtual_now = &machine->world->schedule.now;
         commit_note_begin(machine->store);
     }
 }
