@@ -65,20 +65,19 @@ static bool take_outstanding(struct producer *producer, uint32_t number, struct 
     return false;
 }
 
-// How many machines hold the event, or may have held it before their disks were lost or rotted,
-// or before they left. A member that leaves takes its copy along, also while its report travels.
+// Counts the disks that hold the event, may have held it before they rotted, or had it when they
+// were replaced. A member that leaves takes its copy along, also while its report travels.
 static unsigned holders(const struct world *world, struct event_id id,
                         const struct history_produce *produce)
 {
-    unsigned count = 0;
+    unsigned count = produce->lost_copies;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
         uint32_t held = id.actor < machine->held_capacity ? machine->held[id.actor] : 0;
         const struct history_strand *strand = branch_strand(machine, id.actor);
         bool is_held = held > 0 && branch_lacks(machine, id) == produce->is_on_branch &&
                        strand->chunks[held - 1].last >= id.counter;
-        bool has_left = machine->disk_life == 0 && machine->replaced_ns > produce->sent_ns;
-        count += is_held || machine->is_rotten || has_left ? 1 : machine->disk_life;
+        count += is_held || machine->is_rotten;
     }
     return count;
 }
@@ -103,9 +102,7 @@ static void check_acked(struct world *world, uint32_t number, const struct reply
     struct event_id last = {.counter = told->first.counter + told->count - 1,
                             .actor = told->first.actor};
     unsigned holding = holders(world, last, produce);
-    bool may_be_replaced = // since it was said
-        world->options.wiped_disks || world->options.old_disks || world->options.leaves;
-    if (told->nodes_durable > 1 && !may_be_replaced && holding < told->nodes_durable) {
+    if (told->nodes_durable > 1 && !world->options.old_disks && holding < told->nodes_durable) {
         world_violation(world, "durability",
                         "event %" PRIu64 ".%u is said to be on %u nodes, and is on %u",
                         last.counter, last.actor, told->nodes_durable, holding);
