@@ -7,6 +7,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "proto/base/code_probe.h"
 #include "proto/model/numbered.h"
 #include "replication/replica_state.h"
 
@@ -30,6 +31,7 @@ static void counters_refuse(struct replica *replica, struct link *link, uint16_t
                             uint64_t counter, uint64_t known)
 {
     uint16_t at_fault = actor_at_fault(replica, link, actor);
+    CODE_PROBE(at_fault != actor, "a member reports an impossible counter of a series");
     // Without memory the link is refused all the same.
     (void)!strand_limit_set(replica, at_fault, LIMIT_COUNTER, 0);
     const struct member *member = membership_of_actor(&replica->members, at_fault);

@@ -11,6 +11,7 @@
 
 #include <assert.h>
 
+#include "proto/base/code_probe.h"
 #include "replication/replica_state.h"
 
 enum {
@@ -378,6 +379,8 @@ static void check_term(struct replica *replica)
         leading_end(replica, "its disk is full, or its index or log is damaged");
     } else if (instant_reached(stalled_at(replica), replica->now) ||
                is_quicker_elsewhere(replica, &state->voters)) {
+        CODE_PROBE(!instant_reached(stalled_at(replica), replica->now),
+                   "a leader resigns whose syncs are slow but do not stall");
         leading_end(replica, "its disk is too slow");
     }
 }

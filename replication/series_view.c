@@ -1,5 +1,6 @@
 // Questions that the other files ask about the series. Nothing is decided here.
 
+#include "proto/base/code_probe.h"
 #include "proto/model/numbered.h"
 #include "replication/replica_state.h"
 
@@ -72,6 +73,8 @@ uint32_t series_voters_available(const struct replica *replica, const struct vot
     for (uint32_t i = 0; i < voters->count; i++) {
         const struct voter *voter = &voters->items[i];
         const struct link *link = series_link(replica, voter->actor);
+        CODE_PROBE(link && link->voter.incarnation != voter->incarnation,
+                   "a restored member is not counted until a TERM names it");
         count += voter->actor != replica->actor && series_link_is_able(replica, link) &&
                  link->voter.incarnation == voter->incarnation &&
                  !(link->voter.flags & unwanted_flags);

@@ -11,6 +11,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/base/code_probe.h"
 #include "proto/base/planted.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cause_watch.h"
@@ -372,6 +373,7 @@ static void run_turn(struct service *service, struct instant now)
 
 bool service_has_new_requests(const struct service *service)
 {
+    CODE_PROBE(service->has_new_requests, "a front end submits a request while it sends");
     return service->has_new_requests;
 }
 

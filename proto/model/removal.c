@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "proto/base/code_probe.h"
 #include "proto/model/import_record.h"
 #include "proto/model/numbered.h"
 #include "proto/model/subscription_event.h"
@@ -213,6 +214,7 @@ bool removal_cut(struct removal *removal, struct event_id last)
         // The old details may name events that are cut off. Without any details, the position of
         // one name would claim to end at an event of that name.
         bool is_vague = removal->names.is_exact && removal->trimmed.length == 0;
+        CODE_PROBE(is_vague, "a removal of one name is cut at a fork");
         removal->details = is_vague ? details_incomplete() : (struct bytes){0};
     }
     return is_cut;

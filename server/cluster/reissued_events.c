@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "proto/base/code_probe.h"
 #include "proto/model/access_event.h"
 #include "proto/model/chunk.h"
 #include "proto/model/event.h"
@@ -103,6 +104,7 @@ static int copy_sealed_removal(const struct removal *removal, struct bytes origi
     const struct detail detail = {DETAIL_ORIGINAL, {id.actor, id.counter, id.counter}};
     bool has_room = removal->details.length > 0 && !removal_has_list(removal) &&
                     original.length + DETAIL_HEAD_LENGTH <= EVENT_DATA_BYTES_CEILING;
+    CODE_PROBE(true, "a removal after a seal or a lost range is stored again");
     int err = buffer_append(out, original);
     return err == 0 && has_room ? details_add(out, &detail) : err;
 }

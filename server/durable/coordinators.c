@@ -6,6 +6,7 @@
 
 #include "server/durable/coordinators.h"
 
+#include "proto/base/code_probe.h"
 #include "proto/base/hash.h"
 
 enum {
@@ -135,6 +136,7 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
     for (uint32_t i = 0; i < count; i++) {
         // Extra links come and go every second. Each hand-over prolongs the inherited leases, so
         // the job of a dead worker would never be delivered again.
+        CODE_PROBE(links[i].is_extra, "a link on trial is left out of the ranking");
         if (links[i].is_extra) {
             continue;
         }

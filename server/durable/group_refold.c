@@ -1,6 +1,7 @@
 // A refold replays the log into a second fold for each name, which replaces the first at the end.
 // It takes back the changes after a seal, and brings the events for which the table had no room.
 
+#include "proto/base/code_probe.h"
 #include "server/durable/groups_state.h"
 
 bool groups_wants_refold(const struct groups *groups)
@@ -37,6 +38,8 @@ void groups_end_refold(struct groups *groups)
         durable->next_fold = NULL;
         durable_note_deletion(durable);
         if (event_id_compare(subscription_fold_generation(durable->fold), before) != 0) {
+            CODE_PROBE(durable->hosting,
+                       "a refold takes back the generation that a coordinator serves");
             durable_reset_gone(durable);
             durable_pin_key(durable);
             durable_sort_by_prefix(durable);

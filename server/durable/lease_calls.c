@@ -9,6 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/base/code_probe.h"
 #include "proto/model/follower_names.h"
 #include "proto/model/request_type.h"
 #include "proto/model/subscription_row.h"
@@ -543,6 +544,7 @@ void lease_calls_close_link(struct peer_forwards *peer)
     }
     while (peer->calls.count > 0) {
         struct lease_call *call = peer->calls.channels[0].owner;
+        CODE_PROBE(is_take(call), "a forwarded TAKE loses its link");
         call_set_error(call->job.call, WIRE_SHUTTING_DOWN,
                        "the link to the coordinator has ended: try again");
         call_answered(call);

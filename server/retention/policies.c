@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 
+#include "proto/base/code_probe.h"
 #include "proto/model/alarm.h"
 #include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
@@ -230,6 +231,7 @@ void retention_forget_policies_after(struct retention *retention, uint16_t actor
     {
         struct policy_entry *entry = entry_of(link);
         if (entry->id.actor == actor && entry->id.counter > counter) {
+            CODE_PROBE(true, "a seal takes back a policy");
             end_enforcement(retention, entry);
             entry->id = (struct event_id){0};
             retention->unlogged.serial += !entry->is_logged;

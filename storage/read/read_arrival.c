@@ -3,6 +3,7 @@
 // missing shows in the strands: each is passed chunk by chunk from `lower` to `upper`.
 #include <assert.h>
 
+#include "proto/base/code_probe.h"
 #include "proto/base/limits.h"
 #include "proto/model/slice.h"
 #include "storage/read/passage.h"
@@ -173,6 +174,8 @@ static int arrival_run(struct arrival_step *step)
     if (result >= 0 && read->done) {
         result =
             passage_verify(step->store, step->strands, &step->passage, PASSAGE_END, &read->reason);
+        CODE_PROBE(result >= 0 && !version_vector_includes(&read->lower, &read->upper),
+                   "a read in arrival order ends with a lost range");
         result = result < 0 ? result : pass_upper(read);
     }
     return result < 0 ? result : arrival_block(step);

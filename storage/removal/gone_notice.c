@@ -13,6 +13,7 @@
 
 #include <assert.h>
 
+#include "proto/base/code_probe.h"
 #include "proto/base/planted.h"
 #include "proto/model/gone_notice.h"
 #include "proto/model/numbered.h"
@@ -507,6 +508,7 @@ static int search_settled_entry(struct search *search, struct disk *log,
         pending_removal_free(found);
     }
     record_reader_deinit(&reader);
+    CODE_PROBE(is_needless, "expired events that are all done surround an unfinished one");
     return is_needless ? 0 : search_expired(search, entry);
 }
 
@@ -517,9 +519,7 @@ static int search_name(struct search *search, struct record_reader *reader, stru
     if (result == 0) {
         result = record_reader_visit(reader, search_named, search);
     }
-    if (result == 0) {
-        result = search_gaps(search, reader, log, names->text, is_whole_name);
-    }
+    result = result != 0 ? result : search_gaps(search, reader, log, names->text, is_whole_name);
     if (result != 0) {
         return result;
     }

@@ -39,7 +39,7 @@ static void usage(FILE *out)
           "                  [--plain | --numbered | --forgetting | --timers | --loads | "
           "--dialogue]\n"
           "                  [--sick [--condition NAME] [--role NAME] [--gaps]]\n"
-          "                  [--rare] [--plant NAME] [--list-plants]\n\n"
+          "                  [--rare] [--plant NAME] [--list-plants] [--list-probes]\n\n"
           "Runs simulated clusters; the seed decides everything that happens.\n\n"
           "  --seed N        one seed\n"
           "  --seeds A..B    one after the other, up to the first violation\n"
@@ -65,7 +65,8 @@ static void usage(FILE *out)
           "  --gaps          print the longest delays, and go on after violations\n"
           "  --rare          print how many seeds reach each rare situation; fail below 1 %\n"
           "  --plant NAME    with this bug planted\n"
-          "  --list-plants   print the names that --plant takes; see also find_planted\n",
+          "  --list-plants   print the names that --plant takes; see also find_planted\n"
+          "  --list-probes   print the code probes; each run prints those that it has reached\n",
           out);
 }
 
@@ -180,6 +181,7 @@ static int run_seeds(const struct command *command)
     uint64_t violations = 0;
     struct rare_counts rare = {0};
     struct exception_counts exceptions = {0};
+    struct code_probe_counts probes = {0};
     struct gap_table gaps = {0};
     bool is_single = command->first == command->last && command->hours <= 0;
     uint64_t seed = command->first;
@@ -191,6 +193,7 @@ static int run_seeds(const struct command *command)
         virtual_s += result.virtual_s;
         rare_counts_add(&rare, &result.seen);
         exception_counts_add(&exceptions, result.exceptions);
+        code_probe_counts_add(&probes, &result.probes);
         gap_table_add(&gaps, options_of(command, seed).sickness, &result.gaps);
         if (command->event.counter > 0 && !result.is_violated) {
             tell_story(command, seed, &result.story);
@@ -223,6 +226,7 @@ static int run_seeds(const struct command *command)
     if (command->prints_gaps) {
         gap_table_print(&gaps);
     }
+    code_probe_counts_print(&probes);
     exception_counts_print(&exceptions);
     double used = used_seconds() - begun;
     printf("seeds %" PRIu64 "..%" PRIu64 ": %" PRIu64
@@ -249,6 +253,7 @@ static const struct option OPTIONS[] = {
     {"trace", no_argument, NULL, 't'},
     {"plant", required_argument, NULL, 'p'},
     {"list-plants", no_argument, NULL, 'l'},
+    {"list-probes", no_argument, NULL, 'L'},
     {"help", no_argument, NULL, 'h'},
     {"trace-id", required_argument, NULL, 'i'},
     {"apart", no_argument, NULL, 'a'},
@@ -361,6 +366,10 @@ int main(int argc, char **argv)
         }
         if (option == 'l') {
             return list_plants();
+        }
+        if (option == 'L') {
+            code_probes_list();
+            return 0;
         }
         if (!take_option(&command, option, optarg)) {
             usage(stderr);

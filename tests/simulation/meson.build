@@ -124,6 +124,7 @@ simulation = executable(
     'faults/upgrade.c',
     'faults/upkeep.c',
     'harness/clean_stop.c',
+    'harness/code_probes.c',
     'harness/dial.c',
     'harness/disk_copy.c',
     'harness/machine.c',
@@ -153,15 +154,6 @@ simulation = executable(
 simulated_seeds = {
   'seeds 1': '1..49',
   'seeds 2': '101..149',
-  'numbered produce after a refusal': '58..58',
-  'leader with a broken clock': '315..315',
-  'new source during a large produce': '826..826',
-  'waits for a cause and for a leader': '13000158..13000158',
-  'extra links to the coordinator': '29000644..29000644',
-  'relayed job before a crash': '30000092..30000092',
-  'relayed job after the wait for a backlog': '33001392..33001392',
-  'a holder leaves before the acknowledgement': '60000687..60000687',
-  'job of a reset that a seal takes back': '54001584..54001584',
 }
 foreach name, seeds : simulated_seeds
   test(name, simulation, args: ['--seeds', seeds], suite: 'simulation', timeout: 900)
@@ -180,133 +172,6 @@ foreach mode, seeds : simulated_modes
 endforeach
 
 test('large cluster', simulation, args: ['--nodes', '40'], suite: 'simulation', timeout: 300)
-
-# Its pipeline has 110 commands, each of which is submitted while the previous reply is sent.
-test(
-  'long pipeline that stores nothing',
-  simulation,
-  args: ['--dialogue', '--seed', '900336'],
-  suite: 'simulation',
-)
-
-test(
-  'produce at a member whose backlog grows',
-  simulation,
-  args: ['--sick', '--condition', 'fetch-large', '--role', 'leader', '--seed', '17'],
-  suite: 'simulation',
-)
-
-test(
-  'tail at a retired node during its rescue',
-  simulation,
-  args: ['--forgetting', '--seed', '9003033'],
-  suite: 'simulation',
-)
-
-test(
-  'Redis group after the loss of the last events of an actor',
-  simulation,
-  args: ['--seed', '9100845'],
-  suite: 'simulation',
-)
-
-test(
-  'expiry that a rescue cuts off at a fork',
-  simulation,
-  args: ['--timers', '--seed', '33001221'],
-  suite: 'simulation',
-)
-
-test(
-  'timers that fall due for minutes behind a slow clock',
-  simulation,
-  args: ['--timers', '--seed', '39000921'],
-  suite: 'simulation',
-)
-
-test(
-  'safe point before the lost rest of a produce',
-  simulation,
-  args: ['--forgetting', '--seed', '37000065'],
-  suite: 'simulation',
-)
-
-test(
-  'told policy after the seal of its writer',
-  simulation,
-  args: ['--forgetting', '--seed', '37002548'],
-  suite: 'simulation',
-)
-
-test(
-  'notice for the copy of a lost removal',
-  simulation,
-  args: ['--forgetting', '--seed', '37003985'],
-  suite: 'simulation',
-)
-
-test(
-  'expired events around an unfinished one',
-  simulation,
-  args: ['--forgetting', '--seed', '13000456'],
-  suite: 'simulation',
-)
-
-test(
-  'Redis write acknowledged by a stopping node that holds it back',
-  simulation,
-  args: ['--forgetting', '--seed', '24000120'],
-  suite: 'simulation',
-)
-
-test(
-  'abandoned leave that a frozen node reads after the faults',
-  simulation,
-  args: ['--forgetting', '--seed', '29001374'],
-  suite: 'simulation',
-)
-
-test(
-  'slow disk before a restored member votes again',
-  simulation,
-  args: ['--numbered', '--seed', '54001162'],
-  suite: 'simulation',
-)
-
-test(
-  'job with an impossible counter',
-  simulation,
-  args: ['--plain', '--seed', '54000064'],
-  suite: 'simulation',
-)
-
-test(
-  'causes of a relayed job that is given up',
-  simulation,
-  args: ['--seed', '53000644'],
-  suite: 'simulation',
-)
-
-test(
-  'request of a worker that two coordinators answer',
-  simulation,
-  args: ['--forgetting', '--seed', '53004410'],
-  suite: 'simulation',
-)
-
-test(
-  'every consumer is silent',
-  simulation,
-  args: ['--timers', '--seed', '60002430'],
-  suite: 'simulation',
-)
-
-test(
-  'leader whose syncs are slow but never stall',
-  simulation,
-  args: ['--sick', '--seed', '60000201'],
-  suite: 'simulation',
-)
 
 # The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
 # then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.

@@ -12,6 +12,7 @@
 
 #include <stdlib.h>
 
+#include "proto/base/code_probe.h"
 #include "server/durable/core/group_state.h"
 
 static void configure(struct group *group, const struct subscription_definition *definition)
@@ -371,18 +372,6 @@ void consumer_spoke(struct group *group, struct consumer *consumer, struct insta
     }
 }
 
-void consumer_went_silent(struct consumer *consumer, struct instant now)
-{
-    uint32_t doublings = consumer->silences;
-    doublings -= consumer->client->is_excused && doublings > 0;
-    doublings = doublings < TRIAL_DOUBLINGS_MAX ? doublings : TRIAL_DOUBLINGS_MAX;
-    consumer->silences = doublings + 1;
-    consumer->trial_at =
-        instant_add(now, (struct duration){.ns = consumer->ack_wait.ns << doublings});
-    consumer->client->is_excused = consumer->client->in_flight > 1;
-    consumer->is_silent = true;
-}
-
 // Whether its client has had time for nothing but this event. One that says what it works on would
 // have said so; and one that has answered others since may have been busy with them.
 static bool was_begun(const struct segment *segment)
@@ -696,6 +685,7 @@ static struct consumer *choose(struct group *group, struct instant now, struct l
     const struct group_client *emptying = NULL;
     *lane_out = lane_for_silent(group);
     if (silent && *lane_out && (group->able_count == 0 || instant_reached(silent->trial_at, now))) {
+        CODE_PROBE(group->able_count == 0, "every consumer is silent, so one of them is tried");
         return silent;
     }
     if (!suspect) {

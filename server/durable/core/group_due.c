@@ -9,6 +9,19 @@ static struct segment *delayed_first(const struct group *group)
     return first ? container_of(first, struct segment, place) : NULL;
 }
 
+// It has let an event go silent, which it still has.
+static void consumer_went_silent(struct consumer *consumer, struct instant now)
+{
+    uint32_t doublings = consumer->silences;
+    doublings -= consumer->client->is_excused && doublings > 0;
+    doublings = doublings < TRIAL_DOUBLINGS_MAX ? doublings : TRIAL_DOUBLINGS_MAX;
+    consumer->silences = doublings + 1;
+    consumer->trial_at =
+        instant_add(now, (struct duration){.ns = consumer->ack_wait.ns << doublings});
+    consumer->client->is_excused = consumer->client->in_flight > 1;
+    consumer->is_silent = true;
+}
+
 static struct segment *in_flight_first(const struct group *group)
 {
     bool is_empty = list_is_empty(&group->in_flight);

@@ -476,8 +476,6 @@ void consumer_changed(struct group *group, struct consumer *consumer);
 void consumer_place(struct group *group, struct consumer *consumer); // in the trees of who is next
 // It has acknowledged or refused something: it is not silent any more. NULL: nothing.
 void consumer_spoke(struct group *group, struct consumer *consumer, struct instant now);
-// It has let an event go silent, which it still has.
-void consumer_went_silent(struct consumer *consumer, struct instant now);
 // What ends now without a word from its consumer. `is_passed_over`: who has answered later events.
 struct ending consumer_ending(const struct group *group, const struct segment *segment,
                               enum segment_end ended, bool is_passed_over, struct instant now);

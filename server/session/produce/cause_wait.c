@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "proto/base/cluster_timeout.h"
+#include "proto/base/code_probe.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -118,6 +119,7 @@ static void add_waited_time(struct queued_produce *queued)
 {
     const struct session *session = queued->session;
     if (queued->causes->since.ns != 0 && session->numbered_launched == 0) {
+        CODE_PROBE(!queued->append, "the wait for a cause counts towards a numbered timeout");
         queued->causes_waited.ns += session->service->now.ns - queued->causes->since.ns;
     }
 }

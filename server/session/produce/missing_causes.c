@@ -7,6 +7,7 @@
 
 #include <assert.h>
 
+#include "proto/base/code_probe.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "storage/causal/relayed_events.h"
@@ -30,6 +31,7 @@ static uint64_t raise_clock_again(struct store *store, const struct version_vect
 void missing_causes_init(struct missing_causes *causes, struct store *store, struct instant now)
 {
     struct relayed_events *kept = store_relayed_events(store);
+    CODE_PROBE(kept->awaited.count > 0, "a relayed event is still missing after a clean stop");
     *causes = (struct missing_causes){
         .has_relayed = kept->awaited.count > 0,
         .has_overtaken = kept->overtaken.count > 0,
@@ -102,6 +104,7 @@ static void skip(struct service *service, enum cause_source source, struct event
     struct missing_causes *causes = &node->causes;
     struct loop_metrics *metrics = &service->counters->metrics;
     uint64_t distance = distance_from_clock(node, id.counter);
+    CODE_PROBE(source == CAUSE_RELAYED, "a produce goes on without a relayed event");
     counter_add(source == CAUSE_LAST_ID ? &metrics->last_ids_skipped : &metrics->relayed_skipped,
                 1);
     if (is_plausible(node, source, distance) && id.counter > atomic_load(&causes->skipped)) {
@@ -190,6 +193,9 @@ static void note_event(struct service *service, enum cause_source source, struct
         return;
     }
     pthread_mutex_lock(&causes->lock);
+    CODE_PROBE(source == CAUSE_REPORTED, "after a crash, produces wait for a reported event");
+    CODE_PROBE(source == CAUSE_RELAYED && version_vector_get(&causes->reported, id.actor) > 0,
+               "a node relays an event while it waits for the reported ones of that strand");
     if (version_vector_raise(noted_of(causes, source), id.actor, id.counter) == 0) {
         atomic_store(&causes->has_relayed, true);
     } else {

@@ -7,6 +7,7 @@
 
 #include <stdlib.h>
 
+#include "proto/base/code_probe.h"
 #include "server/session/node.h"
 #include "server/session/produce/cause_wait.h"
 #include "server/session/produce/numbered_request.h"
@@ -129,6 +130,7 @@ bool produce_is_allowed_numbered(struct session *session, uint64_t id)
         return true;
     }
     if (!is_refused_for_good(session)) {
+        CODE_PROBE(true, "the node itself refuses a numbered produce, and so the later ones");
         produces_break_pipeline(session);
     }
     return false;

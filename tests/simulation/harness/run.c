@@ -565,16 +565,16 @@ static void run_world(const struct options *options, bool is_traced, struct run_
 void run_seed(const struct options *options, bool is_traced, struct run_result *result_out)
 {
     run_world(options, is_traced, result_out);
-    if (!options->has_dialogue || result_out->is_violated || options->story.counter > 0) {
-        return;
+    if (options->has_dialogue && !result_out->is_violated && options->story.counter == 0) {
+        struct options dialogue;
+        struct run_result result;
+        options_from_seed(&dialogue, options->seed, 0, RUN_DIALOGUE);
+        run_world(&dialogue, is_traced, &result);
+        if (result.is_violated) {
+            *result_out = result;
+        }
     }
-    struct options dialogue;
-    struct run_result result;
-    options_from_seed(&dialogue, options->seed, 0, RUN_DIALOGUE);
-    run_world(&dialogue, is_traced, &result);
-    if (result.is_violated) {
-        *result_out = result;
-    }
+    result_out->probes = code_probes_collect();
 }
 
 // --- Apart -------------------------------------------------------------------------------------

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "tests/simulation/checks/check_gaps.h"
+#include "tests/simulation/harness/code_probes.h"
 #include "tests/simulation/harness/options.h"
 #include "tests/simulation/harness/rare.h"
 
@@ -12,6 +13,7 @@ struct run_result {
     char text[600];
     uint64_t trace;
     struct rare_set seen;
+    struct code_probe_set probes;
     uint64_t exceptions; // a bit for each `enum exception`
     double virtual_s;
     double converged_s; // after healing
