@@ -470,9 +470,9 @@ void dialogue_command(struct dialogue *dialogue)
 
 void dialogue_run(struct world *world)
 {
-    static void (*const SUBJECTS[])(struct dialogue *) = {dialogue_about_log, dialogue_about_queue,
-                                                          dialogue_about_streams};
-    enum { SEEDS_CYCLE = 7, TRANSACTIONS_SEED = 4, RETRY_SEED = 6 };
+    static void (*const SUBJECTS[])(struct dialogue *) = {
+        dialogue_about_log, dialogue_about_queue, dialogue_about_streams, dialogue_about_retries,
+        dialogue_about_transactions};
     struct dialogue dialogue = {.world = world, .endpoint.ops = &HTTP_OPS};
     random_init(&dialogue.random, world->options.seed ^ RANDOM_SALT);
     for (unsigned i = 0; i < 2; i++) {
@@ -481,13 +481,7 @@ void dialogue_run(struct world *world)
     }
     world_trace(world, "dialogue", world->machines_count, 0, 0);
     start_machines(world);
-    if (world->options.seed % SEEDS_CYCLE == RETRY_SEED) {
-        dialogue_about_retries(&dialogue);
-    } else if (world->options.seed % SEEDS_CYCLE == TRANSACTIONS_SEED) {
-        dialogue_about_transactions(&dialogue);
-    } else {
-        SUBJECTS[dialogue_below(&dialogue, sizeof SUBJECTS / sizeof *SUBJECTS)](&dialogue);
-    }
+    SUBJECTS[dialogue_below(&dialogue, sizeof SUBJECTS / sizeof *SUBJECTS)](&dialogue);
     for (unsigned i = 0; i < 2; i++) {
         redis_connection_deinit(&dialogue.lines[i].connection);
         buffer_deinit(&dialogue.lines[i].replies);

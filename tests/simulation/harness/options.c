@@ -1,4 +1,5 @@
-// One generator of its own, so that what a run is like does not depend on how it goes.
+// Each subject has a generator of its own. So what a run is like does not depend on how it goes,
+// and a change to one subject leaves most of planted_seeds valid.
 #include "tests/simulation/harness/options.h"
 
 #include <sys/param.h>
@@ -15,6 +16,14 @@ static bool chance(struct random *random, unsigned percent)
     return random_below(random, 100) < percent;
 }
 
+// For a subject that needs only one draw.
+static bool has_drawn(const struct options *options, uint64_t salt, unsigned percent)
+{
+    struct random random;
+    random_init(&random, options->seed ^ salt << 32);
+    return chance(&random, percent);
+}
+
 static void choose_faults(struct options *options, struct random *random)
 {
     options->crashes = chance(random, 60);
@@ -29,7 +38,7 @@ static void choose_faults(struct options *options, struct random *random)
     options->old_disks = options->nodes >= 2 && chance(random, 10);
     options->cloned_disks = options->nodes >= 3 && chance(random, 8);
     options->hostile = chance(random, 20);
-    options->poison = options->nodes >= 3 && chance(random, 6);
+    options->poison = options->nodes >= 3 && chance(random, 12);
     options->damage = options->nodes >= 2 && chance(random, 15);
     if (options->damage) {
         options->wiped_disks = options->old_disks = options->cloned_disks = false;
@@ -37,8 +46,7 @@ static void choose_faults(struct options *options, struct random *random)
     }
 }
 
-// From a generator of its own, so that seeds without a scenario stay as they are. What a scenario
-// judges must not come from something else.
+// What a scenario judges must not come from something else.
 static void choose_scenario(struct options *options)
 {
     struct random random;
@@ -68,8 +76,7 @@ static void choose_scenario(struct options *options)
     options->stable_percent = options->scenario == SCENARIO_ALONE ? 100 : 60;
 }
 
-// Few, so that other seeds stay as they are. Faults go on, except those of disks: what is lost with
-// them is what the backup lacks.
+// Faults go on, except those of disks: what is lost with them is what the backup lacks.
 static void choose_restore(struct options *options)
 {
     struct random random;
@@ -85,10 +92,10 @@ static void choose_restore(struct options *options)
     options->poison = options->damage = options->is_heavy = options->clock_jumps = false;
 }
 
-// Every seventeenth seed of a small cluster. All faults go on that leave the disks intact.
+// Only in a small cluster. All faults go on that leave the disks intact.
 static void choose_departures(struct options *options)
 {
-    if (options->seed % 17 != 3 || options->nodes < 2 || options->nodes > 5) {
+    if (!has_drawn(options, 0xde9a, 6) || options->nodes < 2 || options->nodes > 5) {
         return;
     }
     options->scenario = SCENARIO_DEPARTURES;
@@ -101,23 +108,23 @@ static bool founds_from_backup(const struct options *options)
     return options->scenario == SCENARIO_ANEW || options->scenario == SCENARIO_TRIAL;
 }
 
-// A machine alone goes back to a backup in every third of its seeds. It relies on its clock.
+// A machine alone goes back to a backup. It relies on its clock.
 static void choose_backup(struct options *options)
 {
-    if (options->nodes == 1 && options->seed % 3 == 0 && options->scenario == SCENARIO_NONE) {
+    if (options->nodes == 1 && has_drawn(options, 0xbac0, 33) &&
+        options->scenario == SCENARIO_NONE) {
         options->old_disks = true;
         options->clock_jumps = false;
         options->ledgers = 0;
     }
 }
 
-// Every second seed has groups, so that the others stay as they are. A strand that forks has events
-// in it that count on one node alone.
+// A strand that forks has events in it that count on one node alone.
 static void choose_ledgers(struct options *options)
 {
     struct random random;
     random_init(&random, options->seed ^ 0x9209955ULL);
-    if (options->seed % 2 == 0 && options->scenario != SCENARIO_FORK &&
+    if (chance(&random, 50) && options->scenario != SCENARIO_FORK &&
         options->scenario != SCENARIO_ANEW) {
         options->ledgers = 1 + (unsigned)random_below(&random, 3);
     }
@@ -150,17 +157,17 @@ static void choose_many(struct options *options)
     }
 }
 
-// Every eleventh seed. Members need a secret.
+// Members need a secret.
 static void choose_access(struct options *options)
 {
-    options->access = options->seed % 11 == 10 && !founds_from_backup(options);
+    options->access = has_drawn(options, 0xacce, 9) && !founds_from_backup(options);
     options->has_secret |= options->access;
 }
 
-// Every seventh seed, but not where a scenario needs its links or its operator for itself.
+// Not where a scenario needs its links or its operator for itself.
 static void choose_upgrade(struct options *options)
 {
-    options->upgrades = options->seed % 7 == 5 && options->scenario == SCENARIO_NONE;
+    options->upgrades = has_drawn(options, 0x09ad, 14) && options->scenario == SCENARIO_NONE;
 }
 
 // Three seeds of four. Aimed faults are left out where a scenario needs its machines as they are.
@@ -342,15 +349,15 @@ static void choose_rare_faults(struct options *options)
 
 static void choose_by_kind(struct options *options, enum run_kind kind)
 {
-    uint64_t seed = options->seed;
+    bool is_mixed = kind == RUN_MIXED && !options->is_large;
+    bool is_forgetting = kind == RUN_FORGETTING && !options->is_large;
     if (!options->is_large && kind != RUN_PLAIN) {
         choose_numbered(options);
     }
-    // The quick suite pins none of these mixed seeds.
-    if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 100 >= 60))) {
+    if (is_forgetting || (is_mixed && has_drawn(options, 0x1055, 40))) {
         choose_losses(options);
     }
-    if (!options->is_large && (kind == RUN_FORGETTING || (kind == RUN_MIXED && seed % 5 == 4))) {
+    if (is_forgetting || (is_mixed && has_drawn(options, 0xf049, 20))) {
         choose_forgetting(options);
     }
     if (kind == RUN_FORGETTING) {
@@ -450,7 +457,7 @@ static void choose_mixed(struct options *options, uint64_t seed, unsigned nodes,
     options->compress = chance(&random, 60);
     options->has_secret = chance(&random, 30);
     options->recent_bytes = chance(&random, 80) ? 1 * MIB : 4 * MIB;
-    options->reader_bytes = options->seed % 3 == 0 ? 32 * KIB : 0; // few places, and lost matches
+    options->reader_bytes = has_drawn(options, 0x4ead, 33) ? 32 * KIB : 0; // few places
     options->walk_bytes = 1 * MIB;
     options->start_wait_ms = 5000;
     if (options->is_large) {
