@@ -73,12 +73,14 @@ struct ledger *ledger_new(struct world *world, unsigned index)
     random_init(&ledger->random, world->options.seed ^ ((uint64_t)RANDOM_SALT << (index + 8)));
     snprintf(ledger->name, sizeof ledger->name, "group-%u", index);
     choose_definition(ledger);
-    ledger->consumers_count = between(ledger, 1, LEDGER_CONSUMERS_MAX + 1);
+    bool has_only_leases = chance(ledger, 50);
+    ledger->consumers_count = has_only_leases ? 0 : between(ledger, 1, LEDGER_CONSUMERS_MAX + 1);
     for (unsigned i = 0; i < ledger->consumers_count; i++) {
         ledger->consumers[i] = group_consumer_new(ledger, i);
     }
     ledger->operator= group_operator_new(ledger);
-    ledger->workers_count = chance(ledger, 40) ? between(ledger, 1, LEDGER_WORKERS_MAX + 1) : 0;
+    bool has_workers = has_only_leases || chance(ledger, 40);
+    ledger->workers_count = has_workers ? between(ledger, 1, LEDGER_WORKERS_MAX + 1) : 0;
     for (unsigned i = 0; i < ledger->workers_count; i++) {
         ledger->workers[i] = lease_worker_new(ledger, i);
     }
@@ -134,7 +136,7 @@ void ledger_settle(struct ledger *ledger)
 {
     group_operator_stop(ledger->operator);
     for (unsigned i = 0; i < ledger->workers_count; i++) {
-        lease_worker_stop(ledger->workers[i]);
+        lease_worker_settle(ledger->workers[i]);
     }
     for (unsigned i = 0; i < ledger->consumers_count; i++) {
         group_consumer_settle(ledger->consumers[i]);

@@ -11,6 +11,7 @@
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/checks/ledger.h"
 #include "tests/simulation/checks/stream.h"
+#include "tests/simulation/clients/lease_worker.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 
@@ -308,6 +309,9 @@ void ledgers_observe_turn(const struct machine *machine)
         look_for_lag(&ledger->views[machine->index], machine);
         look_for_closing(ledger, machine);
         group_notices_observe_turn(ledger, machine);
+        for (unsigned k = 0; k < ledger->workers_count; k++) {
+            lease_worker_observe_turn(ledger->workers[k], machine);
+        }
     }
 }
 

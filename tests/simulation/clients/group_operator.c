@@ -7,10 +7,13 @@
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 
-enum { PATIENCE_MS = 3000, REQUEST_ID = 2 };
+enum { PATIENCE_MS = 3000, REQUEST_ID = 2, REFUSED_STARTS_MAX = 3 };
 
 struct group_operator {
     struct plain_client client;
+    struct plain_client creator;
+    struct instant creator_due; // the end of its patience
+    unsigned refused_starts;
     struct ledger *ledger;
     struct random random;
     unsigned changes_left;
@@ -110,6 +113,62 @@ static void on_next(struct happening *happening)
     schedule_set(&world->schedule, happening, world_after_ms(world, PATIENCE_MS));
 }
 
+void group_operator_change_at(struct ledger *ledger, unsigned machine)
+{
+    struct group_operator *self = ledger->operator;
+    if (!plain_client_is_connected(&self->client) && self->changes_left > 0 &&
+        plain_client_connect(&self->client, machine)) {
+        change(self);
+        schedule_set(&ledger->world->schedule, &self->next,
+                     world_after_ms(ledger->world, PATIENCE_MS));
+    }
+}
+
+// The node may refuse the ledger's start, which is invented. Attached consumers judge such
+// refusals.
+static void on_created(struct plain_client *client, const struct reply *reply)
+{
+    if (reply->id == REQUEST_ID) {
+        container_of(client, struct group_operator, creator)->refused_starts +=
+            reply->kind == REPLY_ERROR && reply->error.code == WIRE_INVALID_ARGUMENT;
+        plain_client_close(client);
+    }
+}
+
+static void on_creator_closed(struct plain_client *client)
+{
+}
+
+static const struct plain_client_ops CREATOR_OPS = {.take = on_created,
+                                                    .closed = on_creator_closed};
+
+void group_operator_create(struct ledger *ledger, unsigned machine)
+{
+    struct group_operator *self = ledger->operator;
+    struct world *world = ledger->world;
+    if (plain_client_is_connected(&self->creator) &&
+        !instant_reached(self->creator_due, world->schedule.now)) {
+        return;
+    }
+    plain_client_close(&self->creator);
+    if (world->machines[machine]->is_given_up || world->machines[machine]->may_fork ||
+        !plain_client_connect(&self->creator, machine)) {
+        return;
+    }
+    struct request request = {.kind = REQUEST_SUBSCRIPTIONS, .id = REQUEST_ID};
+    request.subscriptions = (struct request_subscriptions){
+        .which = SUBSCRIPTIONS_CREATE,
+        .name = bytes_of_text(ledger->name),
+        .start = self->refused_starts < REFUSED_STARTS_MAX
+                     ? ledger->start
+                     : (struct request_start){.kind = START_BEGINNING},
+        .definition = ledger->definition,
+    };
+    self->creator_due = world_after_ms(world, PATIENCE_MS);
+    world_trace(world, "creation of a group", ledger->index, self->refused_starts, machine);
+    plain_client_send(&self->creator, &request);
+}
+
 struct group_operator *group_operator_new(struct ledger *ledger)
 {
     struct group_operator *operator= memory_new(1, sizeof *operator);
@@ -117,6 +176,7 @@ struct group_operator *group_operator_new(struct ledger *ledger)
     operator->next.happen = on_next;
     random_init(&operator->random, random_u64(&ledger->random));
     plain_client_init(&operator->client, ledger->world, &GROUP_OPERATOR_OPS, "operator");
+    plain_client_init(&operator->creator, ledger->world, &CREATOR_OPS, "creator");
     operator->changes_left =(unsigned) between(operator, 0, 5);
     return operator;
 }
@@ -125,6 +185,7 @@ void group_operator_free(struct group_operator *operator)
 {
     schedule_clear(&operator->ledger->world->schedule, &operator->next);
     plain_client_deinit(&operator->client);
+    plain_client_deinit(&operator->creator);
     free(operator);
 }
 

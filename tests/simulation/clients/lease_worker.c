@@ -6,9 +6,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/base/code_probe.h"
+#include "proto/base/hash.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/holders.h"
 #include "tests/simulation/checks/check_group_notices.h"
+#include "tests/simulation/clients/group_operator.h"
 #include "tests/simulation/clients/plain_client.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -17,7 +20,7 @@
 // one.
 #define SINGLE_TRY_NS ((int64_t)19000000)
 
-enum { REQUEST_ID = 2, LEASED_MAX = 50, PATIENCE_MS = 8000 };
+enum { REQUEST_ID = 2, LEASED_MAX = 50, PATIENCE_MS = 8000, SETTLED_WAIT_MS = 2000 };
 
 struct leased {
     struct lease lease;
@@ -41,11 +44,15 @@ struct lease_worker {
     struct random random;
     struct happening next; // makes a request, or gives up the open one
     bool is_stopped;
+    bool is_settled;        // it only takes and acknowledges, without delays or failures
     enum request_kind open; // 0: no request is open
     enum settle_kind settling;
     struct instant asked_at;
     struct ledger_route asked_route;
-    uint64_t takes; // names the holder
+    uint64_t takes;           // names the holder
+    uint64_t holder;          // its number
+    struct sighting answerer; // the last holder that has answered the open TAKE
+    unsigned answerers_count;
     uint32_t events_max;
     bool should_repeat;
     bool is_repeating;        // the open TAKE may get events that an earlier one was given long ago
@@ -58,6 +65,11 @@ struct lease_worker {
 static bool chance(struct lease_worker *worker, unsigned percent)
 {
     return random_below(&worker->random, 100) < percent;
+}
+
+static bool misbehaves(struct lease_worker *worker, unsigned percent)
+{
+    return !worker->is_settled && chance(worker, percent);
 }
 
 static int64_t between(struct lease_worker *worker, int64_t low, int64_t high)
@@ -79,16 +91,25 @@ static void complain_of(const struct lease_worker *worker, const char *what, str
 
 // --- The end of a request ----------------------------------------------------------------------
 
+// Without attached consumers, the workers are quick enough to get many events during the faults.
+static int64_t choose_pause_ms(struct lease_worker *worker)
+{
+    bool has_work = worker->leased_count > 0;
+    bool is_quick = worker->ledger->consumers_count == 0;
+    if (has_work && misbehaves(worker, is_quick ? 1 : 10)) {
+        return between(worker, 1, 3 * (int64_t)worker->ledger->definition.ack_wait_ms);
+    }
+    return between(worker, 1, is_quick && (has_work || worker->open == REQUEST_SETTLE) ? 20 : 200);
+}
+
 static void end_request(struct lease_worker *worker)
 {
     struct world *world = worker->client.world;
-    int64_t wait_ms = worker->ledger->definition.ack_wait_ms;
-    bool is_late = worker->leased_count > 0 && chance(worker, 10);
+    int64_t pause_ms = choose_pause_ms(worker);
     plain_client_close(&worker->client);
     worker->open = 0;
     if (!worker->is_stopped) {
-        schedule_set(&world->schedule, &worker->next,
-                     world_after_ms(world, between(worker, 1, is_late ? 3 * wait_ms : 200)));
+        schedule_set(&world->schedule, &worker->next, world_after_ms(world, pause_ms));
     }
 }
 
@@ -119,35 +140,62 @@ static bool was_routed_to(const struct lease_worker *worker, const struct machin
            ledger_keeps_route(worker->ledger, worker->client.machine, worker->asked_route);
 }
 
-static struct sighting find_holder(const struct lease_worker *worker,
-                                   const struct reply_taken *taken)
+static const struct holder *holder_at(const struct lease_worker *worker,
+                                      const struct machine *machine)
 {
-    const struct world *world = worker->client.world;
-    struct sighting found = {.coordinator = COORDINATOR_UNKNOWN};
-    unsigned count = 0;
-    for (unsigned i = 0; i < world->machines_count; i++) {
-        const struct machine *machine = world->machines[i];
-        const struct durable *durable = machine->is_up
-                                            ? durable_find(machine->service->cluster->groups,
-                                                           bytes_of_text(worker->ledger->name))
-                                            : NULL;
-        struct hosting *hosting = durable ? durable->hosting : NULL;
-        const struct holder *holder = hosting ? holder_find(hosting, taken->holder) : NULL;
-        if (holder && event_id_compare(hosting->generation, taken->generation) == 0) {
-            found = (struct sighting){i, machine->life, holder->recipient.id,
-                                      was_routed_to(worker, machine)};
-            count++;
-        }
-    }
-    return count == 1 && !world->options.cloned_disks
-               ? found
-               : (struct sighting){.coordinator = COORDINATOR_UNKNOWN};
+    const struct durable *durable =
+        machine->is_up
+            ? durable_find(machine->service->cluster->groups, bytes_of_text(worker->ledger->name))
+            : NULL;
+    return durable && durable->hosting ? holder_find(durable->hosting, worker->holder) : NULL;
 }
 
 static bool is_same_holder(struct sighting a, struct sighting b)
 {
     return a.has_answered && b.has_answered && a.coordinator == b.coordinator && a.life == b.life &&
            a.id == b.id;
+}
+
+// An inherited holder has no `events_max` until it gets a TAKE. A repetition counts as a further
+// answerer, because the first answer has handed the events out.
+void lease_worker_observe_turn(struct lease_worker *worker, const struct machine *machine)
+{
+    const struct holder *holder = worker->open == REQUEST_TAKE ? holder_at(worker, machine) : NULL;
+    if (!holder || holder->state != HOLDER_WORKING || holder->events_max == 0) {
+        return;
+    }
+    const struct sighting seen = {machine->index, machine->life, holder->recipient.id, true};
+    worker->answerers_count +=
+        !is_same_holder(worker->answerer, seen) + holder->recipient.was_repeated;
+    worker->answerer = seen;
+}
+
+static struct sighting find_holder(const struct lease_worker *worker,
+                                   const struct reply_taken *taken)
+{
+    const struct world *world = worker->client.world;
+    if (world->options.cloned_disks) {
+        return (struct sighting){.coordinator = COORDINATOR_UNKNOWN};
+    }
+    struct sighting found = {.coordinator = COORDINATOR_UNKNOWN};
+    unsigned count = 0;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        const struct holder *holder = holder_at(worker, machine);
+        if (!holder || event_id_compare(holder->hosting->generation, taken->generation) != 0) {
+            continue;
+        }
+        found = (struct sighting){i, machine->life, holder->recipient.id, true};
+        if (!worker->is_repeating && worker->answerers_count == 1 &&
+            is_same_holder(worker->answerer, found)) {
+            CODE_PROBE(!was_routed_to(worker, machine),
+                       "leases are judged although the route to their coordinator has changed");
+            return found;
+        }
+        found.has_answered = was_routed_to(worker, machine);
+        count++;
+    }
+    return count == 1 ? found : (struct sighting){.coordinator = COORDINATOR_UNKNOWN};
 }
 
 // A repetition counts no attempt, but the lease inherits the attempts of a failure elsewhere.
@@ -256,13 +304,17 @@ static void take_taken(struct lease_worker *worker, const struct reply_taken *ta
         worker->leased_count = 0;
         return;
     }
+    if (taken->holder != worker->holder) {
+        complain_of(worker, "gets the leases of another holder", bytes_of(NULL, 0));
+        return;
+    }
     worker->sighting = sighting;
     worker->leased_count = is_repeated ? worker->leased_count : 0;
     uint64_t attachment = ledger_attached(ledger, sighting.coordinator);
     worker->attachment = is_repeated ? worker->attachment : attachment;
     take_slices(worker, taken, is_repeated);
     ledger_detached(ledger, sighting.coordinator, worker->client.machine, attachment);
-    worker->should_repeat = chance(worker, 15);
+    worker->should_repeat = misbehaves(worker, 15);
 }
 
 // --- Outcomes ----------------------------------------------------------------------------------
@@ -284,7 +336,7 @@ static void take_settled(struct lease_worker *worker, struct bytes outcomes)
 {
     uint32_t kept = 0;
     size_t at = 0;
-    bool keeps_chosen = worker->settling == SETTLE_EXTEND || chance(worker, 10);
+    bool keeps_chosen = worker->settling == SETTLE_EXTEND || misbehaves(worker, 10);
     for (uint32_t i = 0; i < worker->leased_count; i++) {
         const struct leased leased = worker->leased[i];
         if (leased.is_chosen && at == outcomes.length) {
@@ -317,6 +369,9 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
                reply->error.code == WIRE_UNSUPPORTED || reply->error.code == WIRE_INTERNAL) {
         complain_of(worker, "is refused: ", reply->error.text);
     } else {
+        if (reply->error.code == WIRE_NOT_FOUND && worker->ledger->consumers_count == 0) {
+            group_operator_create(worker->ledger, client->machine);
+        }
         lose_answer(worker);
         return;
     }
@@ -341,18 +396,24 @@ static void send_take(struct lease_worker *worker)
     if (!worker->should_repeat) {
         worker->takes++;
         worker->leased_count = 0;
-        worker->events_max = chance(worker, 30) ? 1 : (uint32_t)between(worker, 1, LEASED_MAX + 1);
+        worker->events_max =
+            misbehaves(worker, 30) ? 1 : (uint32_t)between(worker, 1, LEASED_MAX + 1);
     }
     worker->is_repeating = worker->should_repeat;
     worker->should_repeat = false;
     snprintf(holder, sizeof holder, "%u-%" PRIu64, worker->index, worker->takes);
+    worker->holder = hash64(bytes_of_text(holder));
+    worker->answerer = (struct sighting){.coordinator = COORDINATOR_UNKNOWN};
+    worker->answerers_count = 0;
     struct request request = {.kind = REQUEST_TAKE, .id = REQUEST_ID};
     request.take = (struct request_take){
         .name = bytes_of_text(worker->ledger->name),
         .holder = bytes_of_text(holder),
         .events_max = worker->events_max,
         .per_key_max = worker->takes % 2 == 0 ? worker->events_max : 0,
-        .wait_ms = chance(worker, 40) ? 0 : (uint32_t)between(worker, 1, 2000),
+        .wait_ms = worker->is_settled   ? SETTLED_WAIT_MS
+                   : chance(worker, 40) ? 0
+                                        : (uint32_t)between(worker, 1, 2000),
     };
     worker->ledger->silences++; // counted ahead, because the worker may never learn of its events
     world_trace(worker->client.world, "take", worker->ledger->index * 10 + worker->index,
@@ -375,10 +436,10 @@ static void send_settle(struct lease_worker *worker)
 {
     uint8_t leases[LEASED_MAX * LEASE_LENGTH];
     size_t length = 0;
-    worker->settling = chance(worker, 70)   ? SETTLE_ACK
-                       : chance(worker, 50) ? SETTLE_NACK
-                                            : SETTLE_EXTEND;
-    unsigned percent = worker->settling != SETTLE_NACK && chance(worker, 60) ? 100 : 30;
+    worker->settling = !misbehaves(worker, 30) ? SETTLE_ACK
+                       : chance(worker, 50)    ? SETTLE_NACK
+                                               : SETTLE_EXTEND;
+    unsigned percent = worker->settling != SETTLE_NACK && !misbehaves(worker, 40) ? 100 : 30;
     for (uint32_t i = 0; i < worker->leased_count; i++) {
         struct leased *leased = &worker->leased[i];
         leased->is_chosen = chance(worker, percent);
@@ -415,14 +476,14 @@ static void on_next(struct happening *happening)
         end_request(worker);
         return;
     }
-    bool dies = chance(worker, 4);
+    bool dies = misbehaves(worker, 4);
     if (worker->leased_count == 0 || worker->should_repeat || dies) {
         send_take(worker);
     } else {
         send_settle(worker);
     }
     int64_t patience_ns =
-        chance(worker, 12) ? between(worker, 10000, 5000000) : (int64_t)PATIENCE_MS * 1000000;
+        misbehaves(worker, 12) ? between(worker, 10000, 5000000) : (int64_t)PATIENCE_MS * 1000000;
     schedule_set(&world->schedule, happening, world_after(world, patience_ns));
 }
 
@@ -460,8 +521,12 @@ void lease_worker_leave(struct lease_worker *worker, unsigned machine)
     }
 }
 
-void lease_worker_stop(struct lease_worker *worker)
+void lease_worker_settle(struct lease_worker *worker)
 {
+    if (worker->ledger->consumers_count == 0) {
+        worker->is_settled = true;
+        return;
+    }
     worker->is_stopped = true;
     schedule_clear(&worker->client.world->schedule, &worker->next);
     lose_answer(worker);

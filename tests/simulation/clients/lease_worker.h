@@ -11,5 +11,9 @@ void lease_worker_start(struct lease_worker *worker);
 // Closes its connection, if that is to this machine.
 void lease_worker_leave(struct lease_worker *worker, unsigned machine);
 
-// It dies for good. The attached consumers must get its events.
-void lease_worker_stop(struct lease_worker *worker);
+// Call after each turn of a machine, to note who answers the open TAKE.
+void lease_worker_observe_turn(struct lease_worker *worker, const struct machine *machine);
+
+// If the subscription has attached consumers, the worker dies for good, and they must get its
+// events. Otherwise it takes and acknowledges everything from now on.
+void lease_worker_settle(struct lease_worker *worker);

@@ -9,6 +9,7 @@
 #include "storage/commit/commit.h"
 #include "storage/keys.h"
 #include "tests/simulation/checks/checks.h"
+#include "tests/simulation/checks/ledger.h"
 #include "tests/simulation/clients/consumer.h"
 #include "tests/simulation/faults/admin.h"
 #include "tests/simulation/faults/hostile.h"
@@ -355,10 +356,27 @@ static bool fault_clone(struct faults *faults)
 
 // A clock goes wild, as if a bit of it had flipped: what is issued from then on comes from nowhere,
 // and nobody may take it. Later the operator replaces the machine.
+// The counters of a leader also enter its series, and those of a coordinator travel in its jobs.
+static struct machine *choose_poisoned(struct world *world)
+{
+    const struct term_event *term = series_book_newest(&world->series);
+    struct machine *any = any_machine(world);
+    uint16_t actor = term ? term->leader : 0;
+    if (world->ledgers_count > 0 && world_chance(world, 50)) {
+        actor = ledger_route(world->ledgers[0], any->index).actor;
+    }
+    for (unsigned i = 1; actor != 0 && i < world->machines_count; i++) {
+        if (world->machines[i]->identity.actor == actor) {
+            return world->machines[i];
+        }
+    }
+    return any;
+}
+
 static bool fault_poison(struct faults *faults)
 {
     struct world *world = faults->world;
-    struct machine *machine = any_machine(world);
+    struct machine *machine = choose_poisoned(world);
     bool is_only = check_is_only_member(world, machine); // its machine will be replaced
     if (faults->was_poisoned || faults->was_cloned || faults->was_restored || machine->index == 0 ||
         is_only || !is_sound(faults)) {

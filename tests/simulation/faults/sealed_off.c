@@ -7,6 +7,7 @@
 
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
+#include "tests/simulation/clients/group_operator.h"
 #include "tests/simulation/faults/admin.h"
 #include "tests/simulation/faults/backup.h"
 #include "tests/simulation/faults/scenario.h"
@@ -224,6 +225,9 @@ static void part(struct sealed_off *sealed)
         }
     }
     network_paths_changed(&world->network);
+    for (unsigned i = 0; i < world->ledgers_count; i++) { // the seal takes these changes back
+        group_operator_change_at(world->ledgers[i], victim);
+    }
     next_step(sealed, lose_disk, world_between(world, 500, PARTED_MS_MAX));
 }
 
