@@ -94,6 +94,17 @@ void links_watch(struct replica *replica)
     }
 }
 
+bool links_is_missing(const struct replica *replica, const struct uuid *node)
+{
+    const struct links_state *state = &replica->links_state;
+    for (uint32_t i = 0; state->has_missing && i < state->members_count; i++) {
+        if (state->members[i].is_missing && uuid_equal(&state->members[i].node, node)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // While no member is missing, the ticks for heartbeats and dials are frequent enough.
 struct instant links_watch_deadline(const struct replica *replica)
 {

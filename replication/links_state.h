@@ -95,6 +95,7 @@ void links_expected(struct replica *replica, const struct peer_hello *hello);
 
 // Raises an alarm for each member that has been unreachable for a minute.
 void links_watch(struct replica *replica);
+bool links_is_missing(const struct replica *replica, const struct uuid *node); // at the last watch
 struct instant links_watch_deadline(const struct replica *replica);
 void target_reached(struct replica *replica, struct target *target); // clears that alarm
 void link_announce(struct replica *replica, struct link *link);      // once, when it is time

@@ -458,6 +458,7 @@ struct replica_member {
     bool is_series; // it has no node
     bool is_self;
     bool is_connected;
+    bool is_missing;             // it has no link, and in a large cluster dials to it fail
     link_id link;                // 0: none
     uint64_t run;                // 0: not known
     uint64_t held;               // of its strand, here

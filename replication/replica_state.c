@@ -196,6 +196,8 @@ void replica_member_at(const struct replica *replica, uint32_t index,
         out.holds = link->is_noted ? &link->held : NULL;
         out.run = link->run.number;
         out.server_version = link->server_version;
+    } else {
+        out.is_missing = links_is_missing(replica, &member->node);
     }
     if (!out.is_self && link && link->is_noted && !links_is_silent(replica, link)) {
         link_verify(replica, link, &out);

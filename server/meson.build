@@ -134,6 +134,7 @@ node_sources = files(
   'delivery/match_queue.c',
   'delivery/read_places.c',
   'delivery/selection.c',
+  'durable/absences.c',
   'durable/attachment_asks.c',
   'durable/attachment_check.c',
   'durable/attachment_heard.c',

@@ -5,6 +5,32 @@
 #include "server/durable/attachments.h"
 #include "server/durable/groups.h"
 
+enum {
+    SILENT_LINK_MS = 3000,      // until a link across a cut has ended
+    UNDIALLED_MS = 3600 * 1000, // a large cluster finds an absent member only by chance
+};
+
+// A member that only others reach counts as absent, because it may coordinate for itself.
+static void call_roll(struct cluster *cluster)
+{
+    uint32_t active_count = replica_active_count(cluster->replica);
+    uint32_t absent_count = 0;
+    bool is_mesh = active_count <= LINKS_FULL_MESH;
+    struct duration unnoticed =
+        is_mesh ? node_timeout(cluster->node, SILENT_LINK_MS) : duration_ms(UNDIALLED_MS);
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        if (!member.is_series && !member.is_self) {
+            bool is_absent = member.state != MEMBER_GONE && !member.is_connected &&
+                             (is_mesh || member.is_missing);
+            groups_note_member(cluster->groups, member.actor, is_absent, unnoticed);
+            absent_count += is_absent;
+        }
+    }
+    groups_end_roll_call(cluster->groups, 2 * absent_count > active_count);
+}
+
 void cluster_move_consumers(struct cluster *cluster)
 {
     struct replica_link links[LINKS_MAX];
@@ -16,6 +42,9 @@ void cluster_move_consumers(struct cluster *cluster)
     attachments_turn(cluster->attachments, links, fitness, count,
                      replica_fitness(cluster->replica, 0),
                      replica_indirect_members(cluster->replica));
+    if (groups_begin_roll_call(cluster->groups)) {
+        call_roll(cluster);
+    }
 }
 
 // Whether all linked members hold this node's events up to the last checkpoints of its groups.

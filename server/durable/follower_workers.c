@@ -11,6 +11,9 @@
 // Timestamps and the times of failures may come from the clocks of different nodes.
 enum { CLOCK_SLACK_MS = 1000 };
 
+// With the default timeout, the system has ended an idle connection across a cut by then.
+enum { UNSURE_TIMEOUTS = 2 };
+
 // Well below the shortfall that a group can remember.
 enum { RATE_GRACE_MS_MAX = 60000 };
 
@@ -94,12 +97,22 @@ struct follower_note worker_current_note(const struct durable *durable,
 
 // --- Hearing -----------------------------------------------------------------------------------
 
-void follower_hear_worker(struct durable *durable)
+struct instant worker_connected_at(const struct durable *durable)
 {
-    if (durable->follower.kind == FOLLOWER_WORKER) {
-        durable->follower.phase = FOLLOWER_RUNNING;
-        durable->follower.heard_at = durable->groups->service->now;
+    int64_t unsure_ms = UNSURE_TIMEOUTS * (int64_t)followers_timeout_ms(durable->groups);
+    struct instant at = instant_add(durable->groups->service->now, duration_ms(-unsure_ms));
+    return at.ns > durable->follower.sure_at.ns ? at : durable->follower.sure_at;
+}
+
+void follower_hear_worker(struct durable *durable, bool is_sure)
+{
+    struct follower *follower = &durable->follower;
+    if (follower->kind != FOLLOWER_WORKER) {
+        return;
     }
+    follower->phase = FOLLOWER_RUNNING;
+    follower->heard_at = durable->groups->service->now;
+    follower->sure_at = is_sure ? follower->heard_at : worker_connected_at(durable);
 }
 
 static bool has_attached(const struct durable *durable)
@@ -155,7 +168,7 @@ static bool is_listening(const struct hosting *hosting)
 }
 
 enum follower_phase worker_describe(const struct durable *durable, const struct follower_note *note,
-                                    uint64_t wait_ms, struct follower_row *row)
+                                    uint64_t wait_ms, bool is_hidden, struct follower_row *row)
 {
     const struct hosting *hosting = durable->hosting;
     bool has_lease = false; // a worker may be quiet for as long as its lease lasts
@@ -181,7 +194,7 @@ enum follower_phase worker_describe(const struct durable *durable, const struct 
     }
     // Such a consumer says nothing while it works, and its lease has no end. It may as well be
     // dead.
-    if (has_pending_job(durable)) {
+    if (has_pending_job(durable) || (is_hidden && note->phase != FOLLOWER_ENDED)) {
         return FOLLOWER_UNHEARD;
     }
     if (note->phase != FOLLOWER_ENDED && wait_ms > timeout_ms && follower_had_time(durable)) {

@@ -1,6 +1,7 @@
 // Only the coordinator hears a follower, and it keeps the time in memory. So silence means
 // something only at a node that has been the coordinator for a whole timeout. Until a new
-// coordinator hears the owner of a bookmark, it relies on the last note in the log.
+// coordinator hears the owner of a bookmark, it relies on the last note in the log. The other side
+// of a cut has its own coordinator, so silence also needs that no absent member explains it.
 
 #include "server/durable/followers.h"
 
@@ -10,7 +11,7 @@
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 
-enum { REPORTS_PER_TIMEOUT = 4 };
+enum { REPORTS_PER_TIMEOUT = 4, ABSENCES_MS = 500 };
 
 #define TEXT_HALTED                                                                                \
     "the link has found its position ahead of this cluster, and has halted: its log says how to "  \
@@ -39,6 +40,15 @@ uint64_t followers_wall_ms(const struct groups *groups, struct instant then)
     return service_wall_ms(groups->service) - (ns > 0 ? (uint64_t)ns / 1000000 : 0);
 }
 
+struct instant followers_instant(const struct groups *groups, uint64_t wall_ms)
+{
+    uint64_t now_ms = service_wall_ms(groups->service);
+    uint64_t ago_ms = now_ms > wall_ms ? now_ms - wall_ms : 0;
+    const uint64_t ago_ms_max = INT64_MAX / 4000000; // so that differences cannot overflow
+    return instant_add(groups->service->now,
+                       duration_ms(-(int64_t)(ago_ms < ago_ms_max ? ago_ms : ago_ms_max)));
+}
+
 static uint64_t timeout_ms_of(const struct durable *durable)
 {
     uint64_t timeouts = durable->follower.kind == FOLLOWER_LINK ? FOLLOWER_LINK_TIMEOUTS : 1;
@@ -63,6 +73,52 @@ bool follower_was_heard(const struct durable *durable)
 bool follower_had_time(const struct durable *durable)
 {
     return !durable->follower.is_foreign && !is_recent(durable, durable->follower.taken_at);
+}
+
+bool follower_may_be_cut_off(const struct durable *durable, uint64_t sure_ms)
+{
+    const struct groups *groups = durable->groups;
+    const struct follower *follower = &durable->follower;
+    struct quiet_follower quiet = {follower->sure_at, follower->taken_at,
+                                   duration_ms((int64_t)timeout_ms_of(durable))};
+    if (sure_ms != 0 && followers_instant(groups, sure_ms).ns > quiet.sure_at.ns) {
+        quiet.sure_at = followers_instant(groups, sure_ms);
+    }
+    if (durable->hosting && durable->hosting->recipients_count > durable->hosting->holders_count) {
+        quiet.latest_at = groups->service->now; // an idle worker sends nothing
+        quiet.sure_at = worker_connected_at(durable);
+    } else if (follower->heard_at.ns > quiet.latest_at.ns) {
+        quiet.latest_at = follower->heard_at;
+    }
+    return absences_may_hide(&groups->followers.absences, quiet, groups->service->now);
+}
+
+bool groups_begin_roll_call(struct groups *groups)
+{
+    struct followers *followers = &groups->followers;
+    struct instant now = groups->service->now;
+    if (followers->absences_ranking == groups->ranking &&
+        !instant_reached(followers->absences_due, now)) {
+        return false;
+    }
+    followers->absences_ranking = groups->ranking;
+    followers->absences_due = instant_add(now, duration_ms(ABSENCES_MS));
+    return true;
+}
+
+// Without memory, the next roll call notes the absence.
+void groups_note_member(struct groups *groups, uint16_t actor, bool is_absent,
+                        struct duration unnoticed)
+{
+    struct duration grace =
+        duration_ms(FOLLOWER_LINK_TIMEOUTS * (int64_t)followers_timeout_ms(groups));
+    (void)!absences_note(&groups->followers.absences, actor, is_absent, groups->service->now,
+                         unnoticed, grace);
+}
+
+void groups_end_roll_call(struct groups *groups, bool is_minority)
+{
+    groups->followers.absences.is_minority = is_minority;
 }
 
 static void follow_ranking(struct durable *durable)
@@ -115,6 +171,9 @@ void follower_note_generation(struct durable *durable)
         follower_deinit(follower);
         *follower =
             (struct follower){.kind = kind, .is_foreign = true, .is_writing = follower->is_writing};
+        if (followers->ranking != 0) { // it is new, so the members that are absent do not know it
+            follower->sure_at = durable->groups->service->now;
+        }
         follow_ranking(durable);
     }
     follower->is_halted = is_halted;
@@ -185,7 +244,7 @@ int follower_hear_report(struct durable *durable, const struct request_subscript
     follower->skipped = skips->is_given ? skips->total : follower->skipped;
     follower->behind_ms = behind_ms > FOLLOWER_BEHIND_MS ? behind_ms : 0;
     follower->phase = report->has_ended ? FOLLOWER_ENDED : FOLLOWER_RUNNING;
-    follower->heard_at = durable->groups->service->now;
+    follower->heard_at = follower->sure_at = durable->groups->service->now;
     return 0;
 }
 
@@ -217,14 +276,15 @@ struct follower_note follower_current_note(const struct durable *durable)
     } else if (note.phase == FOLLOWER_RUNNING) {
         note.may_be_heard_later = true;
     }
-    if (note.phase == FOLLOWER_RUNNING && is_quiet && follower_had_time(durable)) {
+    if (note.phase == FOLLOWER_RUNNING && is_quiet && follower_had_time(durable) &&
+        !follower_may_be_cut_off(durable, note.may_be_heard_later ? note.heard_ms : 0)) {
         note.phase = FOLLOWER_SILENT;
     }
     return note;
 }
 
 static enum follower_phase describe_bookmark(const struct durable *durable,
-                                             const struct follower_note *note,
+                                             const struct follower_note *note, bool is_hidden,
                                              struct follower_row *row)
 {
     row->skipped = note->phase == FOLLOWER_UNHEARD ? durable->follower.skipped : note->skipped;
@@ -235,7 +295,9 @@ static enum follower_phase describe_bookmark(const struct durable *durable,
     }
     uint64_t now_ms = service_wall_ms(durable->groups->service);
     row->heard_ago_ms = now_ms > note->heard_ms ? now_ms - note->heard_ms : 0;
-    return note->phase;
+    bool is_overdue =
+        note->phase == FOLLOWER_RUNNING && !is_recent(durable, durable->follower.heard_at);
+    return is_overdue && is_hidden ? FOLLOWER_UNHEARD : note->phase;
 }
 
 // --- Rows --------------------------------------------------------------------------------------
@@ -293,8 +355,12 @@ void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t
         follower_row_judge(row, FOLLOWER_UNHEARD, (struct bytes){0}, is_behind);
         return;
     }
+    bool is_hidden = follower_may_be_cut_off(durable, 0);
     enum follower_phase phase = kind == FOLLOWER_WORKER
-                                    ? worker_describe(durable, &note, wait_ms, row)
-                                    : describe_bookmark(durable, &note, row);
+                                    ? worker_describe(durable, &note, wait_ms, is_hidden, row)
+                                    : describe_bookmark(durable, &note, is_hidden, row);
     follower_row_judge(row, phase, find_failure(durable, &note, row), is_behind);
+    if (phase == FOLLOWER_UNHEARD && is_hidden && !row->is_paused && row->reason.length == 0) {
+        row->reason = bytes_of_text(TEXT_MAY_BE_CUT_OFF);
+    }
 }

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "proto/model/follower.h"
+#include "server/durable/absences.h"
 #include "server/session/timer.h"
 
 struct durable;
@@ -15,6 +16,7 @@ struct request_subscriptions;
 enum { FOLLOWER_LINK_TIMEOUTS = 3 };
 
 #define TEXT_SKIPS_EVERY_EVENT "it skips every event: see its log"
+#define TEXT_MAY_BE_CUT_OFF "it may be running at a member that this node does not reach"
 
 // The result of a bounded count in the log.
 struct follower_count {
@@ -36,6 +38,7 @@ struct follower {
 
     enum follower_phase phase; // as heard by this node, so never FOLLOWER_SILENT
     struct instant heard_at;
+    struct instant sure_at; // see struct quiet_follower
     struct buffer reason;
     uint32_t behind_ms; // this and the next two: as in the note
     uint64_t skipped;
@@ -52,6 +55,9 @@ struct followers {
     uint64_t ranking; // the groups', when `is_foreign` was set; 0 before the first turn
     uint32_t bookmarks_count;
     struct timer round; // until the next look at all bookmarks
+    struct absences absences;
+    uint64_t absences_ranking; // the groups', at the last look at the members
+    struct instant absences_due;
 };
 
 // --- followers.c -------------------------------------------------------------------------------
@@ -73,6 +79,11 @@ void follower_deinit(struct follower *follower);
 bool follower_was_heard(const struct durable *durable);
 // Whether this node has been the coordinator for a whole timeout.
 bool follower_had_time(const struct durable *durable);
+// Whether the follower, which is quiet, may be talking to a member that this node does not reach.
+// It was heard at `sure_ms` since 1970, unless that is 0.
+bool follower_may_be_cut_off(const struct durable *durable, uint64_t sure_ms);
+// The reverse of followers_wall_ms. A time in the future is now.
+struct instant followers_instant(const struct groups *groups, uint64_t wall_ms);
 // Returns the time since 1970 of an instant in the past.
 uint64_t followers_wall_ms(const struct groups *groups, struct instant then);
 
@@ -93,7 +104,10 @@ void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t
 
 // --- follower_workers.c ------------------------------------------------------------------------
 
-void follower_hear_worker(struct durable *durable);
+// `is_sure`: a request has just come. The end of a connection or of a wait proves less.
+void follower_hear_worker(struct durable *durable, bool is_sure);
+// Returns the follower's `sure_at`, given that a worker's connection has lasted until now.
+struct instant worker_connected_at(const struct durable *durable);
 // The worker has left until its next scheduled run. Returns whether a checkpoint must say so.
 bool worker_hear_end(struct durable *durable, uint32_t behind_ms) MUST_CHECK;
 
@@ -106,8 +120,9 @@ struct follower_note worker_current_note(const struct durable *durable,
                                          uint8_t room[FOLLOWER_REASON_BYTES_MAX]);
 
 // Sets the row's reason and `heard_ago_ms`. `wait_ms` is for how long a job has been ready.
+// `is_hidden` is the result of follower_may_be_cut_off.
 enum follower_phase worker_describe(const struct durable *durable, const struct follower_note *note,
-                                    uint64_t wait_ms, struct follower_row *row);
+                                    uint64_t wait_ms, bool is_hidden, struct follower_row *row);
 
 // Whether the subscription has a rate limit, and its workers take most of the jobs that it allows.
 bool worker_keeps_up_with_rate(const struct durable *durable);

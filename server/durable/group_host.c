@@ -196,7 +196,7 @@ static void unlist(struct recipient *recipient)
     hosting->recipients_count--;
     hosting->untold_count -= !recipient->is_told;
     if (!recipient->is_holder) {
-        follower_hear_worker(hosting->durable);
+        follower_hear_worker(hosting->durable, false);
     }
     recipient->hosting = NULL;
 }
@@ -434,7 +434,7 @@ int groups_attach(struct groups *groups, struct bytes name, struct recipient *re
     hosting->untold_count += !recipient->is_told;
     hosting->idle_since = INSTANT_NEVER;
     if (!recipient->is_holder) {
-        follower_hear_worker(durable);
+        follower_hear_worker(durable, true);
     }
     host_mark(hosting);
     return 0;
@@ -551,7 +551,7 @@ int groups_ack(struct recipient *recipient, const struct request *request, struc
     uint64_t count = 0;
     assert(!hosting->piece_to); // nothing is on its way to it
     host_mark(hosting);
-    follower_hear_worker(hosting->durable);
+    follower_hear_worker(hosting->durable, true);
     if (request->kind == REQUEST_EXTEND && request->extend.is_leaving) {
         group_read_only(group, id, ranges, now);
         return 0;

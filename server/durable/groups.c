@@ -397,6 +397,7 @@ void groups_free(struct groups *groups)
         durable_free(groups->durables[i]);
     }
     incoming_links_deinit(&groups->incoming);
+    absences_deinit(&groups->followers.absences);
     free(groups->durables);
     free(groups->by_key);
     free(groups->by_prefix);

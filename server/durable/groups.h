@@ -33,6 +33,15 @@ void groups_turn(struct groups *groups, bool has_all_news, struct event_id branc
 // Call it when some subscriptions may have another coordinator than before.
 void groups_note_ranking(struct groups *groups);
 
+// Returns whether it is time to tell the followers which members are absent. If so, call
+// groups_note_member for each other member, also for a retired one, and then groups_end_roll_call.
+bool groups_begin_roll_call(struct groups *groups);
+// A member that is absent for the first time may have been so for `unnoticed`.
+void groups_note_member(struct groups *groups, uint16_t actor, bool is_absent,
+                        struct duration unnoticed);
+// `is_minority`: more members are absent than this node reaches.
+void groups_end_roll_call(struct groups *groups, bool is_minority);
+
 // A node that is about to stop hands all groups over, and from then on refuses their requests.
 void groups_resign(struct groups *groups);
 // Whether the node has no group, or has resigned and written the last checkpoint of each.

@@ -359,19 +359,36 @@ void incoming_links_deinit(struct incoming_links *links)
 
 // --- Judging -----------------------------------------------------------------------------------
 
+static uint64_t silence_ms_of(const struct groups *groups, const struct incoming_link *link)
+{
+    uint64_t timeout_ms = FOLLOWER_LINK_TIMEOUTS * (uint64_t)followers_timeout_ms(groups);
+    uint64_t heartbeats_ms = HEARTBEATS_MISSED * link->heartbeat_ms;
+    return timeout_ms > heartbeats_ms ? timeout_ms : heartbeats_ms;
+}
+
+static bool may_be_cut_off(const struct groups *groups, const struct incoming_link *link)
+{
+    uint64_t silence_ms = silence_ms_of(groups, link);
+    struct instant written_at = followers_instant(groups, link->written_ms);
+    const struct quiet_follower quiet = {
+        written_at, written_at,
+        duration_ms(silence_ms < UINT32_MAX ? (int64_t)silence_ms : UINT32_MAX)};
+    return absences_may_hide(&groups->followers.absences, quiet, groups->service->now);
+}
+
 // A link needs time to find a node that has just started, and a node that lacks events may lack
 // newer positions. So may an old table.
 static enum follower_phase phase_of(const struct groups *groups, const struct incoming_link *link)
 {
     const struct incoming_links *links = &groups->incoming;
     uint64_t timeout_ms = FOLLOWER_LINK_TIMEOUTS * (uint64_t)followers_timeout_ms(groups);
-    uint64_t heartbeats_ms = HEARTBEATS_MISSED * link->heartbeat_ms;
-    uint64_t due_ms = link->written_ms + (timeout_ms > heartbeats_ms ? timeout_ms : heartbeats_ms);
+    uint64_t due_ms = link->written_ms + silence_ms_of(groups, link);
     if (links->read_ms <= due_ms) {
         return service_wall_ms(groups->service) <= due_ms ? FOLLOWER_RUNNING : FOLLOWER_UNHEARD;
     }
     bool is_new = links->read_ms < followers_wall_ms(groups, groups->started_at) + timeout_ms;
-    return is_new || links->may_lack_events ? FOLLOWER_UNHEARD : FOLLOWER_SILENT;
+    return is_new || links->may_lack_events || may_be_cut_off(groups, link) ? FOLLOWER_UNHEARD
+                                                                            : FOLLOWER_SILENT;
 }
 
 struct follower_row incoming_link_describe(const struct groups *groups,
@@ -406,6 +423,9 @@ struct follower_row incoming_link_describe(const struct groups *groups,
     if (phase == FOLLOWER_RUNNING && link->remark == INCOMING_PARTIAL) {
         row.state = bytes_of_text("partial");
         row.reason = text;
+    }
+    if (phase == FOLLOWER_UNHEARD && row.reason.length == 0 && may_be_cut_off(groups, link)) {
+        row.reason = bytes_of_text(TEXT_MAY_BE_CUT_OFF);
     }
     return row;
 }

@@ -55,7 +55,7 @@ void lease_job_finish(struct lease_job *job, struct groups *groups, enum wire_er
     bool only_looks =
         request->kind == REQUEST_PENDING && request->pending.which <= PENDING_LIST_HOLDER;
     if (job->hosting && !only_looks) {
-        follower_hear_worker(job->hosting->durable);
+        follower_hear_worker(job->hosting->durable, request->kind != REQUEST_TAKE);
     }
     lease_job_wake(job);
     if (job->holder) {

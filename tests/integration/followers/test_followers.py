@@ -4,6 +4,7 @@
 import json
 import os
 import shutil
+import signal
 import time
 from typing import Any
 
@@ -313,6 +314,8 @@ def the_states_of_workers_outlast_their_coordinator(folder: str) -> None:
             states[name] = "failing" if fails else "away"
         first.produce("/later", "1")
         wait_until(lambda: column(cluster[2], "state") == states, "the states", 30)
+        first.weir("subscriptions", "delete", "never", "--yes")  # it might be at the lost node
+        del states["never"]
         cluster.wait_equal()
         for node in cluster[1], cluster[2]:
             node.kill()
@@ -520,6 +523,87 @@ def all_members_agree_also_after_the_loss_of_a_coordinator(folder: str) -> None:
         wait_until(lambda: set(column(cluster[3], "state").values()) == {"ok"}, "the new states")
 
 
+def check_cut(folder: str, count: int, near: list[int], far: list[int]) -> None:
+    """Half of the followers run on each side of a cut, and then those on the near side die."""
+    with Cluster(folder, count, QUICK) as cluster:
+        first = cluster[near[0]]
+        sides = {
+            number: [f"{kind}{number}-{i}" for kind in ("export.", "w") for i in range(4)]
+            + [f"link.{number}", f"link.from{number}.in"]
+            for number in (near[0], far[0])
+        }
+        for name in sides[near[0]] + sides[far[0]]:
+            if not name.endswith(".in"):
+                create(first, name, "archive-1" if name.startswith("export.") else None)
+        cluster.wait_equal()
+
+        def run(number: int) -> None:
+            node = cluster[number]
+            node.produce("/jobs", "is done", "waits")
+            for name in sides[number]:
+                if name.endswith(".in"):
+                    put_position(node, f"from{number}", heartbeat_ms=1)
+                elif name.startswith("w"):
+                    post(node, f"/subscriptions/{name}/ack", take(node, name), status=200)
+                else:
+                    report(node, name)
+
+        def states(number: int, side: int) -> set[str]:
+            found = column(cluster[number], "state")
+            return {found[name] for name in sides[side]}
+
+        def run_until_overdue() -> bool:
+            for number in sides:
+                run(number)
+            return bool(rows(first)[f"link.from{far[0]}.in"]["heard_ago_ms"] > 8000)
+
+        for number in sides:
+            run(number)
+        cluster.wait_equal()
+        cluster.proxy.part(near, far)
+        wait_until(lambda: states(near[0], far[0]) == {"unknown"}, "the cut", 30)
+        wait_until(run_until_overdue, "some timeouts", 30)
+        for number, other in (near[0], far[0]), (far[0], near[0]):
+            expect_equal(states(number, other), {"unknown"})
+            expect("does not reach" in rows(cluster[number])[sides[other][0]]["reason"], "why")
+            for series, value in scrape(cluster[number]).items():
+                if "follower_stalled" in series and any(name in series for name in sides[other]):
+                    expect_equal(value, 0, series)
+        wait_until(lambda: states(near[0], near[0]) == {"silent"}, "the dead followers", 30)
+        wait_quiet(cluster[far[0]], f"link.from{far[0]}.in", 4000)
+        expect_equal(states(far[0], far[0]), {"silent" if len(far) == len(near) else "unknown"})
+        cluster.proxy.heal()
+        wait_until(lambda: states(near[0], far[0]) == {"silent"}, "silence after the cut", 60)
+
+
+@test
+def followers_beyond_a_cut_are_unknown_and_dead_ones_on_this_side_are_silent(folder: str) -> None:
+    check_cut(folder, 3, [1, 2], [3])
+
+
+@test
+def each_half_of_a_cluster_knows_its_own_followers(folder: str) -> None:
+    check_cut(folder, 2, [1], [2])
+
+
+@test
+def idle_workers_that_die_long_after_a_member_are_silent(folder: str) -> None:
+    with Cluster(folder, 3, QUICK) as cluster:
+        node, workers = cluster[1], {}
+        for name in "killed", "frozen":
+            create(node, name, ack_wait="1s")
+            workers[name] = node.weir_start("exec", "--subscription", name, "--", "true")
+            wait_row(node, name, consumers=1)
+        cluster[3].kill()
+        put_position(node, "clock")
+        wait_quiet(node, "link.clock.in", 4000)
+        workers["killed"].signal(signal.SIGKILL)
+        workers["frozen"].signal(signal.SIGSTOP)
+        node.produce("/jobs", "1")
+        for name in workers:
+            wait_row(node, name, state="silent")
+
+
 def check_ends_during_a_partition(folder: str, restarts: bool) -> None:
     with Cluster(folder, 2, QUICK) as cluster:
         for name in LINKS:
@@ -536,7 +620,7 @@ def check_ends_during_a_partition(folder: str, restarts: bool) -> None:
         cluster[2].produce_lines("/other", ["gives its notes higher ids"] * 1000)
         for name in LINKS:
             report(cluster[1], name, ended=True)
-        wait_until(lambda: set(column(cluster[2], "state").values()) == {"silent"}, "silence")
+        wait_until(lambda: set(column(cluster[2], "state").values()) == {"unknown"}, "doubt")
         cluster.proxy.heal()
         cluster.wait_equal()
         for node in cluster.running():
