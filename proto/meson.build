@@ -48,6 +48,7 @@ model_sources = files(
   'model/lease.c',
   'model/pending.c',
   'model/member_event.c',
+  'model/misdating.c',
   'model/namespace.c',
   'model/namespace_row.c',
   'model/number_page.c',

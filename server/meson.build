@@ -232,6 +232,7 @@ node_sources = files(
   'retention/retention.c',
   'retention/retention_checks.c',
   'retention/size_limit.c',
+  'retention/slow_clock.c',
   'retention/superseded.c',
   'retention/unlogged_policies.c',
   'retention/unpark.c',

@@ -318,6 +318,9 @@ int store_find_uncopied_loss(struct store *store, struct event_id *last_out) MUS
 uint64_t store_counters_origin(struct store *store);
 // Returns the highest timestamp in the actor's strand, or 0 if it has no events. At a start, too.
 uint64_t store_last_timestamp(const struct store *store, uint16_t actor);
+// Returns the timestamp of the strand's last chunk, or 0 if that is swept or cannot be read.
+// Blocking; at a start.
+uint64_t store_head_timestamp(struct store *store, uint16_t actor);
 
 // The highest counter issued or stored; after an unclean stop, what was leased. Any thread.
 uint64_t store_clock(const struct store *store);

@@ -12,6 +12,7 @@
     ROW(ALARM_ANOTHER_CLUSTER, "another_cluster")                                                  \
     ROW(ALARM_CATCHING_UP, "catching_up")                                                          \
     ROW(ALARM_CERTIFICATE, "certificate")                                                          \
+    ROW(ALARM_CLOCK_BEHIND, "clock_behind")                                                        \
     ROW(ALARM_CLOCK_JUMP, "clock_jump")                                                            \
     ROW(ALARM_CLOCK_SKEW, "clock_skew")                                                            \
     ROW(ALARM_CLUSTER_FAILED, "cluster_failed")                                                    \

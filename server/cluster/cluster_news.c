@@ -175,6 +175,7 @@ static void scan_begin(struct cluster *cluster, uint64_t ordinal)
         {.text = bytes_of_text(TERMS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(REMOVALS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(RETENTION_NAMESPACE), .is_exact = true},
+        {.text = bytes_of_text(CLOCKS_NAMESPACE), .is_exact = true},
         {.text = bytes_of_text(SUBSCRIPTIONS_NAMESPACE "*")},
         {.text = bytes_of_text(PARKED_NAMESPACE "*")},
         {.text = bytes_of_text(RETRY_NAMESPACE "*")},

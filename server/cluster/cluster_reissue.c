@@ -10,6 +10,7 @@
 #include "proto/model/chunk.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
+#include "server/retention/retention.h"
 
 enum { REISSUE_READ_BYTES = 256 * 1024 };
 
@@ -136,6 +137,7 @@ static void piece_next(struct cluster *cluster)
         }
         reissue->piece_start = reissue->offset;
         reissue->now_ms = cluster->service->env.wall_ms(cluster->service->env.context);
+        reissue->misdatings = retention_misdatings(cluster->retention);
         int err = reissue_build_piece(reissue);
         if (err == ERR_MEMORY) {
             cluster_fail(cluster, "out of memory");

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "proto/model/chunk.h"
+#include "proto/model/misdating.h"
 #include "proto/model/policy.h"
 #include "server/cluster/access.h"
 #include "server/cluster/backlog_watch.h"
@@ -84,12 +85,13 @@ struct reissue {
     struct position copied; // the old ids of the events that were stored again, now or before
     struct read read;
     struct append append;
-    struct block *block; // what the last read brought; NULL: nothing
-    size_t offset;       // so much of it is built
-    size_t piece_start;  // where the piece that was built last begins
-    size_t piece_end;    // and ends
-    bool is_system;      // that piece is of events of access, or of removals
-    uint64_t now_ms;     // when that piece is built
+    struct block *block;          // what the last read brought; NULL: nothing
+    size_t offset;                // so much of it is built
+    size_t piece_start;           // where the piece that was built last begins
+    size_t piece_end;             // and ends
+    bool is_system;               // that piece is of events of access, or of removals
+    uint64_t now_ms;              // when that piece is built
+    struct misdatings misdatings; // valid while it is built
     struct buffer events;
     struct buffer attributes;
     struct buffer chunk_hashes; // the data of that piece's receipt

@@ -3,6 +3,7 @@
 #include "server/cluster/folded_events.h"
 
 #include "proto/model/member_event.h"
+#include "proto/model/misdating.h"
 #include "proto/model/namespace.h"
 #include "proto/model/policy.h"
 #include "proto/model/series_event.h"
@@ -19,6 +20,7 @@ static int visit_if_folded(void *context, struct bytes space, struct event_id id
     bool is_folded = namespace_is_subscription(space) || namespace_is_retry(space) ||
                      bytes_equal(space, bytes_of_text(TERMS_NAMESPACE)) ||
                      bytes_equal(space, bytes_of_text(ACCESS_NAMESPACE)) ||
+                     bytes_equal(space, bytes_of_text(CLOCKS_NAMESPACE)) ||
                      bytes_equal(space, bytes_of_text(RETENTION_NAMESPACE));
     return is_folded ? visitor->found(visitor->context, space, id, data) : 0;
 }

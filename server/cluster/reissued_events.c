@@ -19,7 +19,8 @@
 static int attributes_with_was(struct reissue *reissue, const struct event *event,
                                struct event_id id, uint64_t timestamp_ms)
 {
-    uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(event), timestamp_ms, reissue->now_ms);
+    uint64_t stored_ms = misdatings_correct(reissue->misdatings, id, timestamp_ms);
+    uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(event), stored_ms, reissue->now_ms);
     struct attribute attributes[ATTRIBUTES_MAX];
     uint8_t key[EVENT_ID_KEY_LENGTH];
     size_t count = 0;

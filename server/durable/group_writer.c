@@ -282,9 +282,13 @@ static int build_parked(struct parking *parking)
     int err = slice_next(&rest, &slice);
     err = err ? err : event_next(&slice.events, &event);
     if (err == 0) {
-        const struct service *service = parking->hosting->groups->service;
-        uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(&event), slice.timestamp_ms,
-                                      service->env.wall_ms(service->env.context));
+        const struct groups *groups = parking->hosting->groups;
+        uint64_t stored_ms = groups->correct_timestamp
+                                 ? groups->correct_timestamp(groups->policies_context, parking->id,
+                                                             slice.timestamp_ms)
+                                 : slice.timestamp_ms;
+        uint64_t ttl_ms =
+            ttl_left_ms(event_ttl_ms(&event), stored_ms, service_wall_ms(groups->service));
         struct event_id was = parking->id;
         if (parking->is_retry) {
             const struct event copy = event;

@@ -344,6 +344,7 @@ struct groups {
     uint64_t parkings_heard;     // parked events that the log has brought in this run
     uint64_t removed_unfinished; // see groups_note_removed
     policy_finder *find_policies;
+    timestamp_corrector *correct_timestamp; // may be NULL; it has the same context
     void *policies_context;
     start_judge *judge_start;
     void *judge_context;

@@ -61,9 +61,11 @@ int groups_live_progress(struct groups *groups, struct bytes name, struct progre
     return find_progress(groups, name, true, progress_out);
 }
 
-void groups_set_policy_finder(struct groups *groups, policy_finder *find, void *context)
+void groups_set_policy_finder(struct groups *groups, policy_finder *find,
+                              timestamp_corrector *correct, void *context)
 {
     groups->find_policies = find;
+    groups->correct_timestamp = correct;
     groups->policies_context = context;
 }
 

@@ -43,7 +43,10 @@ void groups_visit_by_prefix(const struct groups *groups, struct bytes prefix, bo
 typedef uint32_t policy_finder(void *context, struct bytes name,
                                const struct subscription_definition *definition,
                                struct filter_entry patterns_out[PATTERNS_MAX]);
-void groups_set_policy_finder(struct groups *groups, policy_finder *find, void *context);
+// Returns the time from which the event's age counts, as misdatings_correct does.
+typedef uint64_t timestamp_corrector(void *context, struct event_id id, uint64_t timestamp_ms);
+void groups_set_policy_finder(struct groups *groups, policy_finder *find,
+                              timestamp_corrector *correct, void *context);
 
 // Counts and logs that a policy has removed events that the subscription had not finished.
 void groups_note_removed(struct groups *groups, struct bytes name, struct bytes pattern,

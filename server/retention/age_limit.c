@@ -56,15 +56,17 @@ static int take_chunk(struct enforcement *enforcement, const struct tally *tally
     struct age_walk *walk = &age->trial;
     uint64_t last = tally->first + 63 - (unsigned)__builtin_clzll(tally->positions);
     uint64_t joined = version_vector_get(&walk->joined, tally->actor);
-    if (tally->timestamp_ms > age->now_ms && tally->timestamp_ms - age->now_ms > FUTURE_MS &&
+    uint64_t stored_ms = enforcement_stored_ms(enforcement, tally);
+    // A chunk whose age is not known yet stops its strand, like a young one.
+    if (stored_ms != UINT64_MAX && stored_ms > age->now_ms && stored_ms - age->now_ms > FUTURE_MS &&
         walk->expired.ranges_count < RANGES_MAX) {
-        if (walk->skipped_ms == 0 || tally->timestamp_ms < walk->skipped_ms) {
-            walk->skipped_ms = tally->timestamp_ms;
+        if (walk->skipped_ms == 0 || stored_ms < walk->skipped_ms) {
+            walk->skipped_ms = stored_ms;
         }
         return version_vector_set(&walk->joined, tally->actor, last);
     }
-    age->oldest_ms = tally->timestamp_ms < age->oldest_ms ? tally->timestamp_ms : age->oldest_ms;
-    if (!is_expired(enforcement, tally->timestamp_ms)) {
+    age->oldest_ms = stored_ms < age->oldest_ms ? stored_ms : age->oldest_ms;
+    if (!is_expired(enforcement, stored_ms)) {
         return tally_scan_stop_actor(&enforcement->scan, tally->actor, tally->first - 1);
     }
     int err = position_add(&walk->expired, tally->actor, joined + 1, last);

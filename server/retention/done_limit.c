@@ -325,7 +325,8 @@ static int take_young_chunk(struct enforcement *enforcement, const struct tally 
     if (note_examined(done, events.actor, events.first - 1)) {
         return ERR_MEMORY;
     }
-    if (tally->timestamp_ms > done->now_ms + FUTURE_MS &&
+    uint64_t stored_ms = enforcement_stored_ms(enforcement, tally);
+    if (stored_ms != UINT64_MAX && stored_ms > done->now_ms + FUTURE_MS &&
         done->examined.ranges_count < RANGES_MAX) {
         return version_vector_set(&done->joined, events.actor, events.last);
     }
@@ -347,8 +348,8 @@ static int take_chunk(struct enforcement *enforcement, const struct tally *tally
     };
     assert(events.first > version_vector_get(&done->joined, events.actor));
     assert(events.last <= version_vector_get(&done->upper, events.actor));
-    if (keep_ms != 0 &&
-        (tally->timestamp_ms > done->now_ms || done->now_ms - tally->timestamp_ms < keep_ms)) {
+    uint64_t stored_ms = enforcement_stored_ms(enforcement, tally);
+    if (keep_ms != 0 && (stored_ms > done->now_ms || done->now_ms - stored_ms < keep_ms)) {
         return take_young_chunk(enforcement, tally, events);
     }
     uint64_t joined = version_vector_get(&done->joined, events.actor);

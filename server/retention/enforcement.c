@@ -99,6 +99,13 @@ int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
     return err;
 }
 
+uint64_t enforcement_stored_ms(const struct enforcement *enforcement, const struct tally *tally)
+{
+    const struct event_id first = {.counter = tally->first, .actor = tally->actor};
+    return misdatings_correct(retention_misdatings(enforcement->retention), first,
+                              tally->timestamp_ms);
+}
+
 // --- A pass --------------------------------------------------------------------------------------
 
 // Each part of the position ends at an event.

@@ -122,6 +122,9 @@ void enforcement_note_removal(struct enforcement *enforcement, const struct remo
 int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
                            struct version_vector *lower) MUST_CHECK;
 
+// Returns the time from which the age of the chunk counts, as misdatings_correct does.
+uint64_t enforcement_stored_ms(const struct enforcement *enforcement, const struct tally *tally);
+
 int size_limit_step(struct enforcement *enforcement) MUST_CHECK;
 void size_limit_note_removal(struct size_limit *size, const struct position *position,
                              const struct position *known);

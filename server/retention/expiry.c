@@ -24,6 +24,7 @@ struct expiry_pass {
     bool is_reading;
     uint32_t written; // the removals and summaries that the writer has got, two for each folder
     struct expired expired;
+    struct misdating misdatings[]; // a copy for the read, which runs on another thread
 };
 
 bool expiry_is_wanted(const struct retention *retention)
@@ -102,7 +103,9 @@ static enum duty_outcome begin_pass(struct retention *retention)
     if (now_ms == 0 || now_ms < store_next_due_ms(service->node->store)) {
         return DUTY_DONE;
     }
-    struct expiry_pass *pass = calloc(1, sizeof *pass);
+    const struct misdatings misdatings = retention_misdatings(retention);
+    size_t misdatings_bytes = misdatings.count * sizeof *misdatings.items;
+    struct expiry_pass *pass = calloc(1, sizeof *pass + misdatings_bytes);
     if (!pass) {
         return finish_pass(retention, ERR_MEMORY);
     }
@@ -114,8 +117,11 @@ static enum duty_outcome begin_pass(struct retention *retention)
     read->expired.time_ms = now_ms;
     pass->reading.done = step_done;
     pass->expired.actor = node_actor(service->node);
+    memcpy(pass->misdatings, misdatings.items, misdatings_bytes);
+    pass->expired.misdatings = (struct misdatings){pass->misdatings, misdatings.count};
     choose_start(&retention->expiry, now_ms, &pass->expired);
-    int err = version_vector_copy(&read->upper, store_port_vector(service->port));
+    // A later event may follow a misdating that this loop has not read yet.
+    int err = version_vector_copy(&read->upper, retention->heard);
     return err ? finish_pass(retention, err) : read_on(retention);
 }
 

@@ -22,7 +22,7 @@ enum {
     LOOK_MS = 500,             // between looks at the clock; they use turns that happen anyway
 };
 
-static uint64_t reading_at(struct clock_reading reading, struct instant now)
+uint64_t clock_reading_at(struct clock_reading reading, struct instant now)
 {
     uint64_t elapsed_ms = (uint64_t)(now.ns - reading.at.ns) / 1000000;
     return reading.wall_ms > UINT64_MAX - elapsed_ms ? UINT64_MAX : reading.wall_ms + elapsed_ms;
@@ -30,7 +30,7 @@ static uint64_t reading_at(struct clock_reading reading, struct instant now)
 
 static uint64_t lead_ms(struct clock_reading expected, struct clock_reading seen)
 {
-    uint64_t expected_ms = reading_at(expected, seen.at);
+    uint64_t expected_ms = clock_reading_at(expected, seen.at);
     return expected.wall_ms != 0 && seen.wall_ms > expected_ms ? seen.wall_ms - expected_ms : 0;
 }
 
@@ -39,12 +39,11 @@ static bool has_jumped(struct clock_reading expected, struct clock_reading seen)
     return lead_ms(expected, seen) > JUMP_MS;
 }
 
-// Returns 0 if the member has not told its clock.
-static uint64_t member_time(const struct retention *retention, link_id link)
+uint64_t keeper_clock_of_member(const struct retention *retention, link_id link)
 {
     for (size_t i = 0; i < LINK_CLOCKS_MAX; i++) {
         if (retention->clock.links[i].link == link) {
-            return reading_at(retention->clock.links[i].reading, retention->service->now);
+            return clock_reading_at(retention->clock.links[i].reading, retention->service->now);
         }
     }
     return 0;
@@ -81,16 +80,16 @@ uint64_t retention_majority_time(const struct retention *retention)
         return own.wall_ms;
     }
     if (lead_ms(clock->high, own) > AHEAD_MS) {
-        return reading_at(clock->high, own.at);
+        return clock_reading_at(clock->high, own.at);
     }
-    uint64_t low_ms = reading_at(clock->low, own.at);
+    uint64_t low_ms = clock_reading_at(clock->low, own.at);
     return low_ms > own.wall_ms && low_ms - own.wall_ms > AHEAD_MS ? low_ms : own.wall_ms;
 }
 
 uint64_t retention_delay_start(const struct retention *retention)
 {
     const struct clock_reading low = retention->clock.low;
-    uint64_t low_ms = low.wall_ms != 0 ? reading_at(low, retention->service->now) : 0;
+    uint64_t low_ms = low.wall_ms != 0 ? clock_reading_at(low, retention->service->now) : 0;
     uint64_t majority_ms = retention_majority_time(retention);
     return low_ms > majority_ms ? low_ms : majority_ms;
 }
@@ -110,7 +109,7 @@ static enum linked_clocks read_linked_clocks(struct retention *retention)
     uint64_t times[LINKS_MAX];
     uint32_t told = 0;
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t member_ms = member_time(retention, links[i].id);
+        uint64_t member_ms = keeper_clock_of_member(retention, links[i].id);
         if (member_ms != 0) {
             lowest.wall_ms = member_ms < lowest.wall_ms ? member_ms : lowest.wall_ms;
             insert_sorted(times, told++, member_ms);
@@ -204,6 +203,8 @@ uint64_t keeper_clock_now(struct retention *retention)
 {
     struct keeper_clock *clock = &retention->clock;
     struct clock_reading own = own_reading(retention->service);
+    slow_clock_look(retention,
+                    (struct clock_reading){own.wall_ms, service_now(retention->service)});
     if (IS_PLANTED(PLANTED_OWN_CLOCK_TRUSTED)) {
         return own.wall_ms;
     }
@@ -276,6 +277,7 @@ void retention_start_clock(struct retention *retention)
         trusted->wall_ms = series_ms;
     }
     retention->clock.trusted_by_timers = last_activity(retention);
+    slow_clock_start(retention);
 }
 
 // A timestamp may come from a clock that was behind. So the memory of requests also goes by the
@@ -325,15 +327,15 @@ void keeper_clock_turn(struct retention *retention)
     }
 }
 
-void keeper_clock_raise_alarm(const struct retention *retention, struct alarm_set *set)
+void keeper_clock_raise_alarm(const struct retention *retention, bool is_needed,
+                              struct alarm_set *set)
 {
     const struct keeper_clock *clock = &retention->clock;
     if (clock->trouble == CLOCK_FINE) {
         return;
     }
     bool holds_timers = clock->trouble != CLOCK_JUMPED || clock->holds_timers;
-    if (!keeper_needs_clock(retention) &&
-        !(holds_timers && store_has_timers(retention->service->node->store))) {
+    if (!is_needed && !(holds_timers && store_has_timers(retention->service->node->store))) {
         return;
     }
     switch (clock->trouble) {

@@ -7,6 +7,11 @@
 #include "server/durable/progress.h"
 #include "server/retention/retention_state.h"
 
+static uint64_t correct_timestamp(void *context, struct event_id id, uint64_t timestamp_ms)
+{
+    return misdatings_correct(retention_misdatings(context), id, timestamp_ms);
+}
+
 int retention_new(struct service *service, const struct replica *replica, struct groups *groups,
                   const struct version_vector *heard, struct retention **retention_out)
 {
@@ -34,7 +39,7 @@ int retention_new(struct service *service, const struct replica *replica, struct
         retention_free(retention);
         return err;
     }
-    groups_set_policy_finder(groups, policies_find_naming, retention);
+    groups_set_policy_finder(groups, policies_find_naming, correct_timestamp, retention);
     *retention_out = retention;
     return 0;
 }
@@ -53,6 +58,7 @@ void retention_free(struct retention *retention)
     lost_removals_deinit(retention);
     superseded_deinit(retention);
     unlogged_policies_deinit(retention);
+    slow_clock_deinit(&retention->slow_clock);
     free(retention);
 }
 
@@ -66,6 +72,8 @@ int retention_take_event(struct retention *retention, struct bytes name, struct 
         return done_histories_take_event(retention, name, id, data);
     } else if (bytes_equal(name, bytes_of_text(RETENTION_NAMESPACE))) {
         return policies_take_event(retention, id, data);
+    } else if (bytes_equal(name, bytes_of_text(CLOCKS_NAMESPACE))) {
+        slow_clock_take_event(retention, id, data);
     } else if (bytes_equal(name, bytes_of_text(REMOVALS_NAMESPACE))) {
         if (removal_is_erasure(data)) {
             parked_copies_note_erasure(retention);
@@ -88,6 +96,7 @@ void retention_take_request(struct retention *retention, struct call *call)
 
 void retention_turn(struct retention *retention, bool is_repairing)
 {
+    slow_clock_turn(retention);
     parked_copies_turn(retention);
     lost_removals_turn(retention);
     superseded_turn(retention);
@@ -107,7 +116,8 @@ void retention_turn(struct retention *retention, bool is_repairing)
 void retention_raise_alarms(const struct retention *retention, struct alarm_set *set)
 {
     policies_raise_alarm(retention, set);
-    keeper_clock_raise_alarm(retention, set);
+    keeper_clock_raise_alarm(retention, keeper_needs_clock(retention), set);
+    slow_clock_raise_alarm(retention, set);
 }
 
 void retention_shut_down(struct retention *retention)

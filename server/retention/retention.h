@@ -4,6 +4,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/model/event_id.h"
+#include "proto/model/misdating.h"
 
 struct alarm_set;
 struct append;
@@ -67,6 +68,9 @@ void retention_take_clock(struct retention *retention, uint64_t link, uint64_t w
 // The time in ms since 1970: this node's clock, unless a majority of this node and its linked
 // members is more than a minute away from it. Then it is the nearest time of that majority.
 uint64_t retention_majority_time(const struct retention *retention);
+
+// The parts of strands that slow clocks have stamped. The view is valid until the next call here.
+struct misdatings retention_misdatings(const struct retention *retention);
 
 // The time from which a timer's delay counts: retention_majority_time, or the time that a majority
 // has reached if that is later, however little.

@@ -6,6 +6,7 @@
 #include "server/retention/event_writer.h"
 #include "server/retention/retention.h"
 #include "server/retention/retention_read.h"
+#include "server/retention/slow_clock.h"
 #include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -141,11 +142,6 @@ enum duty_outcome {
     DUTY_WAITS,   // for a read
 };
 
-struct clock_reading {
-    uint64_t wall_ms; // 0 if there was no reading
-    struct instant at;
-};
-
 struct keeper_clock {
     struct link_clock {
         link_id link;
@@ -201,6 +197,7 @@ struct retention {
     struct pacer pacer;
     struct expiry expiry;
     struct keeper_clock clock;
+    struct slow_clock slow_clock;
 };
 
 // --- retention_checks.c --------------------------------------------------------------------------
@@ -359,10 +356,17 @@ void expiry_end_pass(struct retention *retention); // no read may be under way
 
 // --- keeper_clock.c ------------------------------------------------------------------------------
 
+// Returns the time that the clock shows at `now` if it has kept its course.
+uint64_t clock_reading_at(struct clock_reading reading, struct instant now);
+// Returns 0 if the member has not told its clock.
+uint64_t keeper_clock_of_member(const struct retention *retention, link_id link);
+
 // Returns the time by which events expire, in ms since 1970, or 0 while none may expire.
 uint64_t keeper_clock_now(struct retention *retention);
 void keeper_clock_turn(struct retention *retention);
-void keeper_clock_raise_alarm(const struct retention *retention, struct alarm_set *set);
+// `is_needed`: events wait for that time.
+void keeper_clock_raise_alarm(const struct retention *retention, bool is_needed,
+                              struct alarm_set *set);
 
 // --- remove.c ------------------------------------------------------------------------------------
 

@@ -249,8 +249,9 @@ static int take_event(struct unparking *unparking, struct event_id id, const str
         return begin_lookup(unparking, original.id) ? ERR_MEMORY : LOOKS_UP;
     }
     if (unparking->wanted) {
-        uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(parked), unparking->slice.timestamp_ms,
-                                      env->wall_ms(env->context));
+        uint64_t stored_ms = misdatings_correct(retention_misdatings(unparking->retention), id,
+                                                unparking->slice.timestamp_ms);
+        uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(parked), stored_ms, env->wall_ms(env->context));
         int err = !is_copy || take_found_attributes(&unparking->lookup.read, &original)
                       ? ERR_INVALID
                       : add_copy(unparking, &original, ttl_ms);

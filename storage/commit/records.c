@@ -193,6 +193,28 @@ uint64_t store_last_timestamp(const struct store *store, uint16_t actor)
     return 0;
 }
 
+uint64_t store_head_timestamp(struct store *store, uint16_t actor)
+{
+    struct disk_iterator *strands;
+    struct chunk_place place;
+    struct chunk_header header;
+    struct buffer chunk = {0};
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    if (disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands) != 0) {
+        return 0;
+    }
+    bool is_read = strand_find(strands, actor, COUNTER_MAX, &place) == 0 &&
+                   !place.record.is_hollow && !place.record.is_empty;
+    disk_iterator_close(strands);
+    if (is_read) { // damage is left for the reads and the scrub to report
+        event_id_encode_key((struct event_id){.counter = place.first, .actor = actor}, key);
+        is_read = disk_get(store->log, LOG_CHUNKS, bytes_of(key, sizeof key), &chunk) == 0 &&
+                  chunk_is_sound(actor, place.first, buffer_bytes(&chunk), &header);
+    }
+    buffer_deinit(&chunk);
+    return is_read ? header.timestamp_ms : 0;
+}
+
 // Returns when the fastest counter was zero if it had this value at this time; at least 1.
 static uint64_t origin_of(uint64_t counter, uint64_t timestamp_ms)
 {

@@ -1,6 +1,9 @@
 // Finds the events that are due and not removed yet, through the list DUE_TTL. The removal of a
 // folder has exactly their ids as its position. So it takes no event that its list does not name,
 // whichever other removals a node holds.
+//
+// A removal judges by timestamps, so a wider position would also take the misdated events that are
+// not due yet. With misdatings, positions stay exact until a whole walk has spared no event.
 
 #include "proto/base/hash.h"
 #include "storage/read/steps.h"
@@ -150,22 +153,23 @@ static int folder_add(struct due_walk *walk, uint32_t at, struct bytes name, str
     struct expired *expired = walk->read->expired.results;
     struct expired_folder *folder = &expired->folders[at];
     struct position *position = &folder->removal.position;
-    if (folder->list.length == 0) {
+    bool is_exact = expired->misdatings.count > 0;
+    if (folder->list.length == 0 && !is_exact) {
         return version_vector_raise(&position->vector, id.actor, id.counter);
     }
     const struct detail detail = {DETAIL_TAKEN, {id.actor, id.counter, id.counter}, name};
     uint32_t ranges_before = position->ranges_count;
     if (position_add(position, id.actor, id.counter, id.counter) ||
-        list_name(expired, at, &detail, walk->store->config.seed)) {
+        (folder->list.length > 0 && list_name(expired, at, &detail, walk->store->config.seed))) {
         return ERR_MEMORY;
     }
     expired->lists_bytes += position->ranges_count > ranges_before ? sizeof(struct done_range) : 0;
     folder->removal.details = buffer_bytes(&folder->list);
     bool is_long = folder->list.length + CHUNK_LIST_BYTES_MAX > LIST_BYTES_MAX ||
                    position->ranges_count + CHUNK_EVENTS_MAX > RANGES_MAX;
-    expired->has_long_list |= is_long && expired->splits < EXPIRED_SPLITS_MAX;
+    expired->has_long_list |= is_long && (is_exact || expired->splits < EXPIRED_SPLITS_MAX);
     bool is_too_long = folder->list.length > LIST_BYTES_MAX || position->ranges_count > RANGES_MAX;
-    return is_too_long ? drop_list(folder) : 0;
+    return is_too_long && !is_exact ? drop_list(folder) : 0;
 }
 
 static bool folder_matches(const struct expired_folder *folder, struct bytes name)
@@ -209,15 +213,19 @@ static int add_events(struct due_walk *walk, const struct chunk_header *header)
         return err;
     }
     err = chunk_body(header, chunk, &walk->plain, &body);
+    struct expired *expired = read->expired.results;
+    const struct event_id first = {.counter = header->first, .actor = header->actor};
+    uint64_t stored_ms = misdatings_correct(expired->misdatings, first, header->timestamp_ms);
     for (unsigned i = 0; err == 0 && i < header->count; i++) {
         struct event event;
         event_next_trusted(&body, &event);
-        uint64_t due_ms = hidden >> i & 1 ? 0 : event_due_ms(&event, header->timestamp_ms);
+        uint64_t due_ms = hidden >> i & 1 ? 0 : event_due_ms(&event, stored_ms);
+        expired->has_spared |= stored_ms != header->timestamp_ms && due_ms > read->expired.time_ms;
         if (due_ms != 0 && due_ms <= read->expired.time_ms) {
             struct event_id id = {.counter = header->first + i, .actor = header->actor};
             err = add_event(walk, event.name, id);
             walk->has_found = true;
-        } else if (due_ms != 0 && due_ms <= read->expired.results->horizon_ms) {
+        } else if (due_ms != 0 && due_ms <= expired->horizon_ms) {
             walk->is_finished = false;
         }
     }
@@ -284,11 +292,13 @@ static bool tries_summary(const struct store *store, const struct read *read,
     return bytes == 0 || chance % bytes < folder->list.length + bytes / SUMMARY_LISTS;
 }
 
-// A summary would take the due events of a damaged or skipped chunk, even if no list names them.
+// A summary would take the due events of a damaged, skipped or spared chunk, even if no list names
+// them.
 static int summarise_folders(struct store *store, const struct read *read)
 {
     struct expired *expired = read->expired.results;
-    if (expired->actor == 0 || expired->has_damage || expired->from_ms != 0) {
+    if (expired->actor == 0 || expired->has_damage || expired->has_spared ||
+        expired->from_ms != 0) {
         return 0;
     }
     uint64_t found_ms = read->done ? read->expired.time_ms : expired->last.time_ms;
@@ -297,6 +307,8 @@ static int summarise_folders(struct store *store, const struct read *read)
         struct expired_folder *folder = &expired->folders[i];
         if (folder->glob && tries_summary(store, read, folder)) {
             err = expired_summarise(store, folder, expired->actor, &read->upper, found_ms);
+        } else if (folder->list.length == 0 && read->done && expired->misdatings.count > 0) {
+            err = drop_list(folder); // so that it supersedes the earlier removals of its name
         }
     }
     return err;

@@ -1,6 +1,7 @@
 // The removals that expired events need. READ_EXPIRED collects them over several steps.
 #pragma once
 
+#include "proto/model/misdating.h"
 #include "proto/model/removal.h"
 #include "storage/removal/due_list.h"
 
@@ -30,6 +31,7 @@ struct expired_folder {
 struct expired {
     uint16_t actor;       // if it is not 0, the walk makes summaries of this actor's removals
     size_t summary_bytes; // of a folder's new lists between two tries, on average; 0: always tries
+    struct misdatings misdatings; // their events are due later than their entries say
     // The walk skips the entries before `from_ms`. It lowers that time to include the entries that
     // are new since the previous walk, and to 0 if nothing is left to skip. It sets `resume_ms` to
     // the `from_ms` with which later walks miss no event that is due up to `horizon_ms`, provided
@@ -40,6 +42,7 @@ struct expired {
     uint64_t unswept_count; // chunks that the walk passed, although their due events are removed
     struct due_entry last;  // the walk has passed this entry
     bool has_damage;        // a chunk could not be read
+    bool has_spared;        // an event that only its timestamp makes due
     bool has_long_list;     // the folders must be written before it gets too long
     uint32_t splits;        // how often that was so in this walk
     uint32_t count;

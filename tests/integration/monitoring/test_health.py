@@ -6,7 +6,7 @@ import shutil
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.browser import Browser
-from harness.cluster import Cluster, damage_tables
+from harness.cluster import Cluster, Member, damage_tables
 from harness.http_requests import ask
 from harness.metrics import scrape, wait_for
 from harness.resp_client import Resp
@@ -35,7 +35,7 @@ def row_of(node, actor):
 def codes_of(node, actor):
     """The alarms that `node` shows for that member, or None if it does not know them."""
     alarms = row_of(node, actor)["alarms"]
-    return alarms and [alarm["code"] for alarm in alarms]
+    return alarms and sorted(alarm["code"] for alarm in alarms)
 
 
 def wait_for_codes(node, actor, codes):
@@ -116,13 +116,37 @@ def only_the_member_with_the_wrong_clock_is_named(folder):
         start_with_faults(cluster, cluster[3])
         for name, seconds in (("ahead", 3600), ("behind", -3600)):
             wait_for_codes(cluster[1], 2, [])
+            cluster[3].produce("/a", "x")
             set_clock_offset(cluster[3].env, seconds)
-            wait_for_codes(cluster[1], 3, ["clock_skew"])
+            behind = ["clock_behind"] if seconds < 0 else []
+            wait_for_codes(cluster[1], 3, [*behind, "clock_skew"])
             expect(f"a minute {name}" in status_text(cluster[1]), "the direction is not named")
             wait_for_codes(cluster[1], 1, [])
             wait_for_codes(cluster[1], 2, [])
             set_clock_offset(cluster[3].env, 0)
             wait_for_codes(cluster[1], 3, [])
+
+
+@test
+def a_node_that_boots_in_the_past_says_so_and_keeps_its_new_events(folder):
+    two_weeks = 14 * 24 * 3600
+    node = Member(folder, env=adjustable_env(folder))
+    node.start_with()
+    node.produce("/sales/1", "before")
+    node.stop()
+    set_clock_offset(node.env, -two_weeks)
+    node.start()
+    node.produce("/sales/1", "plain", options=("--ttl", "7d"))
+    node.produce("/sales/2", "numbered", options=("--ttl", "7d", "--expect", "none"))
+    wait_until(lambda: node.has_alarm("clock_behind"), "the alarm")
+    expect("the clock is behind" in node.process.stderr.text(), "nothing is logged")
+    set_clock_offset(node.env, 0)
+    node.produce("/sales/1", "after")
+    node.restart()
+    expect(not node.has_alarm("clock_behind"), "the alarm stands")
+    node.produce("/sales/1", "brief", options=("--ttl", "1s"))
+    kept = ["before", "plain", "numbered", "after"]
+    wait_until(lambda: [event["data"] for event in node.events()] == kept, "one expiry")
 
 
 @test
