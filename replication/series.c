@@ -249,6 +249,21 @@ static void take_request(struct replica *replica, struct link *link,
     proposal_clear(&request.slot);
 }
 
+// The winner proposes a vote's slot again, and the voters would blame it for an impossible counter.
+static void take_vote(struct replica *replica, struct link *link, const struct peer_voting *vote)
+{
+    struct proposal slot = {0};
+    if (proposal_of_bytes(&slot, vote->slot)) {
+        return;
+    }
+    bool is_believed =
+        !slot.block || counters_believe(replica, link, vote->series, slot.last, false);
+    proposal_clear(&slot);
+    if (is_believed) {
+        leading_vote(replica, link->actor, vote);
+    }
+}
+
 void series_message(struct replica *replica, struct link *link, const struct peer_voting *message)
 {
     // After a promise to such a ballot, no candidate could ever bid higher.
@@ -270,7 +285,7 @@ void series_message(struct replica *replica, struct link *link, const struct pee
     }
     leading_note_ballot(replica, message->ballot);
     if (message->step == VOTING_VOTE) {
-        leading_vote(replica, link->actor, message);
+        take_vote(replica, link, message);
     } else if (message->step != VOTING_STATUS && is_able(replica)) {
         take_request(replica, link, message);
     }

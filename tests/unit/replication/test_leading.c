@@ -53,6 +53,25 @@ START_TEST(a_new_leader_proposes_the_slot_with_the_highest_ballot_again)
 }
 END_TEST
 
+START_TEST(a_candidate_refuses_a_vote_whose_slot_has_an_impossible_counter)
+{
+    fixture_open();
+    fixture_stand();
+    struct proposal slot = fixture_slot(NULL, (uint64_t)1 << 50);
+    struct peer_voting vote = fixture_grant(3, VOTING_PREPARE);
+    vote.slot = proposal_bytes(&slot);
+    fixture_send_voting(3, vote);
+    ck_assert_uint_eq(fixture.dropped, 3);
+    ck_assert(!fixture.is_writing);
+    fixture_send_voting(2, fixture_grant(2, VOTING_PREPARE));
+    fixture_finish_write(0);
+    ck_assert(fixture.slots[2].is_term);
+    ck_assert_uint_lt(fixture.slots[2].last, slot.last);
+    proposal_clear(&slot);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(a_slot_is_confirmed_only_by_the_round_after_it)
 {
     fixture_open();
@@ -523,6 +542,7 @@ int main(void)
     Suite *suite = suite_create("leading");
     suite_add(suite, a_candidate_promises_to_itself_last);
     suite_add_loop(suite, a_new_leader_proposes_the_slot_with_the_highest_ballot_again, 0, 2);
+    suite_add(suite, a_candidate_refuses_a_vote_whose_slot_has_an_impossible_counter);
     suite_add(suite, a_slot_is_confirmed_only_by_the_round_after_it);
     suite_add_loop(suite, a_vote_counts_only_for_its_ballot_serial_and_incarnation, 0, 3);
     suite_add(suite, a_slot_crosses_a_slow_link_once);
