@@ -49,18 +49,16 @@ type Config struct {
 
 // A Client is a connection to a cluster. It is safe for concurrent use.
 type Client struct {
-	current    atomic.Pointer[node] // gets all requests until it fails
-	nodes      []*node
-	cluster    atomic.Pointer[string]    // nil until the UUID is known
-	lastID     atomic.Pointer[string]    // the highest Weir-Last-Id; nil before the first write
-	nextSearch atomic.Pointer[time.Time] // for a better node; nil: at once
-	probeTime  atomic.Int64              // in that search, as a time.Duration
-	tokens     *tokenCache
-	sharing    sharing
-	backoffs   backoffs
-	timeout    time.Duration
-	log        *slog.Logger
-	warnings   warnings
+	current  atomic.Pointer[node] // gets all requests until it fails
+	nodes    []*node
+	cluster  atomic.Pointer[string] // nil until the UUID is known
+	lastID   atomic.Pointer[string] // the highest Weir-Last-Id; nil before the first write
+	tokens   *tokenCache
+	sharing  sharing
+	backoffs backoffs
+	timeout  time.Duration
+	log      *slog.Logger
+	warnings warnings
 
 	lastMixedWarning atomic.Int64 // in minutes of Unix time
 }

@@ -64,6 +64,7 @@ func (r request) header(token string) http.Header {
 type exchange struct {
 	node     *node
 	limits   limits
+	probe    bool // its handshakes end with its context
 	sent     bool // the request may have reached the node
 	response *http.Response
 
@@ -98,6 +99,9 @@ func (x *exchange) connect() (*connection, error) {
 	n, ctx, l := x.node, x.ctx, x.limits
 	if c := n.idle.take(); c != nil {
 		return c, nil
+	}
+	if x.probe {
+		return dial(ctx, n.address, n.tls, l)
 	}
 	var c *connection
 	done := make(chan error)

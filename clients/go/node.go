@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"bytes"
 	"cmp"
-	"context"
 	"crypto/tls"
 	"errors"
 	"net"
@@ -18,8 +17,6 @@ import (
 const (
 	maxFirstConnectTime = 3 * time.Second // while other nodes are untried
 	maxSilence          = 10 * time.Second
-	minProbeTime        = 2 * time.Second
-	searchPause         = 5 * time.Second
 
 	// minIdleConnections leaves room for the connections of workers, which are outside the pool.
 	minIdleConnections = 64
@@ -114,37 +111,4 @@ func (n *node) silentFor() time.Duration {
 // silence returns the time after which a node that sends nothing has failed.
 func (c *Client) silence() time.Duration {
 	return min(maxSilence, c.timeout/2)
-}
-
-// findBetterNode changes to a node that reaches more members than a node that is cut off has said.
-// That node must know the subscription, unless its name is empty.
-func (c *Client) findBetterNode(ctx context.Context, reach *int, subscription string) bool {
-	next := c.nextSearch.Load()
-	if reach == nil || len(c.nodes) == 1 || (next != nil && time.Now().Before(*next)) {
-		return false
-	}
-	query := params{"read": true, "reach": *reach + 1}
-	r := request{method: http.MethodGet, path: "/readyz", query: query}
-	limit, timedOut := max(minProbeTime, time.Duration(c.probeTime.Load())), false
-	answersOK := func(n *node, r request, token string) bool {
-		x := &exchange{node: n, limits: uniformLimits(limit)}
-		err := c.startInCluster(ctx, x, r, token)
-		x.Close()
-		timedOut = timedOut || isTimeout(err)
-		return err == nil && x.response.StatusCode == http.StatusOK
-	}
-	show := request{method: http.MethodGet, path: subscriptionPath(subscription)}
-	for _, n := range c.nodes {
-		if answersOK(n, r, "") && (subscription == "" || answersOK(n, show, c.tokens.last())) {
-			c.move(c.current.Load(), n)
-			c.probeTime.Store(0)
-			return true
-		}
-	}
-	if timedOut {
-		c.probeTime.Store(int64(min(2*limit, c.silence())))
-	}
-	later := time.Now().Add(searchPause)
-	c.nextSearch.Store(&later)
-	return false
 }

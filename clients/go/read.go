@@ -90,7 +90,7 @@ func (r *reader) run(ctx context.Context) error {
 	}
 	if config.Follow {
 		r.call.timeout, r.call.patient = forever, true
-		r.call.wait = max(r.call.silence/2, 100*time.Millisecond) // between heartbeats
+		r.call.wait = max(r.call.silence/4, 100*time.Millisecond) // between heartbeats
 	} else if config.Last > 0 { // a resumed read must not go on to newer events
 		config.Limit = min(cmp.Or(config.Limit, config.Last), config.Last)
 	}
@@ -182,6 +182,8 @@ func (r *reader) connect(ctx context.Context) (opened *exchange, err error) {
 // receive handles the lines of one answer, until the read is done or the answer fails.
 func (r *reader) receive(ctx context.Context, x *exchange) error {
 	defer x.Close()
+	better := search{client: r.call.client}
+	defer better.stop()
 	lines := bufio.NewReaderSize(x, 32<<10)
 	var fast scanner
 	for !r.done && ctx.Err() == nil {
@@ -203,7 +205,7 @@ func (r *reader) receive(ctx context.Context, x *exchange) error {
 			r.note(ctx, &decoded)
 			if r.done {
 				_, _ = lines.Peek(1) // the end of the body frees the connection for reuse
-			} else if r.call.client.findBetterNode(ctx, decoded.Reach, "") {
+			} else if decoded.Mark == "heartbeat" && better.changeNode(ctx, decoded.Reach) {
 				return errMoved
 			}
 		case decoded.ID != "":

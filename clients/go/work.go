@@ -48,6 +48,8 @@ type Handler func(ctx context.Context, job *Job) error
 // If handle panics, its job fails, the other jobs go back, and the panic continues.
 func (c *Client) Work(ctx context.Context, config WorkConfig, handle Handler) error {
 	w := &worker{client: c, config: config, handle: handle}
+	w.better = search{client: c, subscription: config.Subscription}
+	defer w.better.stop()
 	idle := cmp.Or(config.Idle, forever)
 	for lastJob := time.Now(); ctx.Err() == nil; {
 		jobs, ackWait, err := w.fetch(ctx, max(0, min(pollWait, idle-time.Since(lastJob))))
@@ -72,6 +74,7 @@ type worker struct {
 	config WorkConfig
 	handle Handler
 	reach  *int // of the last answer, if the node is cut off
+	better search
 
 	filter atomic.Pointer[filter] // of the subscription; nil before the first reply
 }
@@ -104,7 +107,8 @@ func (w *worker) reportEnd(ctx context.Context) {
 // fetch returns the next jobs, and the duration of their leases.
 func (w *worker) fetch(ctx context.Context, wait time.Duration) ([]*Job, time.Duration, error) {
 	// Only now, because the better node may lack the last jobs.
-	w.client.findBetterNode(ctx, w.reach, w.config.Subscription)
+	w.better.changeNode(ctx, w.reach)
+	wait = w.better.limitWait(wait)
 	id := randomKey() // a repeat with this ID gets the jobs of a lost answer
 	poll := w.request("next", params{"limit": w.config.Batch, "request": id, "wait": wait})
 	immediate := w.request("next", params{"limit": w.config.Batch, "request": id})

@@ -17,8 +17,6 @@ const PATIENCE_MIN = 1000;
 const DOUBLED_PATIENCE_MAX = 120_000;
 const PAUSE_MAX = 1000;
 const RETRY_AFTER_MAX = 10_000;
-const PROBE_MS = 2000;
-const SEARCH_PAUSE_MS = 5000;
 const UPLOAD_BYTES_PER_MS = 16; // An upload gets the time that it needs at this speed.
 const WARNING_PAUSE_MS = 30_000;
 const WARNINGS_REMEMBERED = 1000;
@@ -196,8 +194,6 @@ export class Retries {
 export class Nodes {
   current = 0;
   hasAnswered = false;
-  #nextSearch = 0;
-  #probeMs = PROBE_MS;
   sharing = new Sharing(this);
   /** @type {Map<string, number>} When each node's first unanswered attempt began. */
   #silentSince = new Map();
@@ -310,46 +306,10 @@ export class Nodes {
     }
   }
 
-  /**
-   * Changes to a node that reaches more members than a node that is cut off has said.
-   * @param {number | undefined} reach @param {AbortSignal} [signal]
-   * @param {string} [needed] The target of a subscription, which that node must know.
-   */
-  async findBetterNode(reach, signal, needed) {
-    if (reach === undefined || this.urls.length === 1 || performance.now() < this.#nextSearch) {
-      return false;
-    }
-    const ms = this.#probeMs;
-    for (const [index, url] of this.urls.entries()) {
-      const isBetter = await this.#probe(url, `/readyz?read&reach=${reach + 1}`, ms, signal);
-      if (isBetter && (!needed || (await this.#probe(url, needed, ms, signal)))) {
-        this.#silentSince.clear();
-        this.current = index;
-        return true;
-      }
-    }
-    this.#nextSearch = performance.now() + SEARCH_PAUSE_MS;
-    return false;
-  }
-
-  /**
-   * @param {string} url @param {string} target @param {number} ms @param {AbortSignal} [signal]
-   */
-  async #probe(url, target, ms, signal) {
-    const exchange = new Exchange(url, ms, signal);
-    try {
-      await this.start(exchange, target, {}, { isHeld: true });
-      await exchange.readAll();
-      return true;
-    } catch (error) {
-      signal?.throwIfAborted();
-      if (isSilence(error)) {
-        this.#probeMs = Math.max(PROBE_MS, Math.min(2 * ms, this.patience));
-      }
-      return false;
-    } finally {
-      exchange.close();
-    }
+  /** @param {string} url */
+  changeTo(url) {
+    this.#silentSince.clear();
+    this.current = this.urls.indexOf(url);
   }
 
   /** @param {Call} call */

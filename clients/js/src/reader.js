@@ -9,8 +9,9 @@ import { Retries } from "./nodes.js";
 import {
   checkOptions, duration, namespaceTarget, selectionParameters, warnOfMissingZone, withParameters,
 } from "./options.js";
+import { Search } from "./search.js";
 
-const HEARTBEAT_MAX = 5000;
+const HEARTBEAT_MAX = 2500;
 const OPTIONS = "start since last fromNumber latest limit follow attributes anyAttributes " +
   "parent order until before onGone onRestore onCaughtUp waitFor linearizable signal";
 
@@ -163,7 +164,7 @@ export class Reader {
       before: options.before,
       latest,
       follow,
-      heartbeat: follow && duration(Math.min(this.#nodes.patience / 3, HEARTBEAT_MAX)),
+      heartbeat: follow && duration(Math.min(this.#nodes.patience / 4, HEARTBEAT_MAX)),
       cursors: true,
       ...selectionParameters(this.#nodes, options),
       parent: options.parent,
@@ -190,13 +191,15 @@ export class Reader {
         release();
       }
       const exchange = new Exchange(url, retries.patience(nodes.patience), signal);
+      const search = new Search(nodes);
       try {
         // The place is free before the caller gets events, because its loop may need one.
         await nodes.start(exchange, target).finally(release);
-        if (yield* this.#readAnswer(exchange)) {
+        if (yield* this.#readAnswer(exchange, search)) {
           return;
         }
       } catch (error) {
+        search.stop();
         exchange.close();
         if (error instanceof BadRequest && error.restoredCursor && !this.wasAhead) {
           this.#goOnAfterRestore(error);
@@ -208,6 +211,7 @@ export class Reader {
         this.#retries ??= newRetries();
         await this.#retries.after(error, exchange.url);
       } finally {
+        search.stop();
         exchange.close();
       }
     }
@@ -227,9 +231,9 @@ export class Reader {
   /**
    * Yields the events of one answer, and throws if it is cut off. Returns false if the read is to
    * go on at a better node.
-   * @param {Exchange} exchange
+   * @param {Exchange} exchange @param {Search} search
    */
-  async *#readAnswer(exchange) {
+  async *#readAnswer(exchange, search) {
     let hasEnded = false;
     for await (const lines of linesOf(exchange)) {
       let events = [];
@@ -248,7 +252,7 @@ export class Reader {
         }
         this.#takeMark(line);
         hasEnded = line.mark === "end";
-        if (await this.#nodes.findBetterNode(line.reach, this.#options.signal)) {
+        if (line.mark === "heartbeat" && search.changeNode(line.reach)) {
           return false;
         }
       }

@@ -9,6 +9,7 @@ import { WeirEvent } from "./event.js";
 import { checkOptions, checkTimeout, duration, subscriptionTarget } from "./options.js";
 import { produce } from "./produce.js";
 import { correlationOf, warnOfOwnReply } from "./replies.js";
+import { Search } from "./search.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
 
@@ -306,17 +307,18 @@ function warnOfGone(subscription, { names, maybe }) {
 /**
  * Returns the next batch, or undefined if the worker is idle or told to stop.
  * @param {Leases} leases @param {import("../index.js").WorkOptions} options
+ * @param {Search} search
  * @param {number | undefined} reach Of the last answer, if the node is cut off.
  */
-async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }, reach) {
+async function fetchBatch(leases, { batch = 1, idle = Infinity, signal, onGone }, search, reach) {
   const deadline = performance.now() + idle;
   const timeout = idle === Infinity ? Infinity : idle + leases.nodes.timeout;
   try {
     do {
       // Only now, because the better node may lack the last jobs.
-      await leases.nodes.findBetterNode(reach, signal, subscriptionTarget(leases.subscription));
+      search.changeNode(reach);
       const wait = Math.max(0, Math.min(POLL_MS, deadline - performance.now()));
-      const json = await leases.poll(batch, wait, { signal, timeout });
+      const json = await leases.poll(batch, search.limitWait(wait), { signal, timeout });
       reach = json.reach;
       if (json.gone && onGone) {
         onGone(json.gone);
@@ -356,13 +358,26 @@ export async function* work(nodes, name, options) {
   if (options.timeLimit !== undefined) {
     checkTimeout(options.timeLimit, "timeLimit");
   }
+  const search = new Search(nodes, subscriptionTarget(name));
+  try {
+    yield* jobsOf(nodes, name, options, search);
+  } finally {
+    search.stop();
+  }
+}
+
+/**
+ * @param {Nodes} nodes @param {string} name @param {import("../index.js").WorkOptions} options
+ * @param {Search} search
+ */
+async function* jobsOf(nodes, name, options, search) {
   const ownBackoff = backoffOf(options);
   const isDefault = options.retryDelay === undefined && options.retryDelayMax === undefined;
   let reach;
   while (true) {
     const leases = new Leases(nodes, name, options);
     /** @type {any} */
-    const batch = await fetchBatch(leases, options, reach);
+    const batch = await fetchBatch(leases, options, search, reach);
     if (!batch) {
       return;
     }

@@ -28,8 +28,6 @@ CONNECT_SECONDS_MAX = 3.0  # while there are nodes that the call has not tried
 UPLOAD_BYTES_PER_SECOND = 16_000  # the end of an upload waits in buffers, and drains unseen
 PAUSE_SECONDS_MAX = 1.0
 RETRY_AFTER_SECONDS_MAX = 10.0
-PROBE_SECONDS = 2.0
-SEARCH_PAUSE_SECONDS = 5.0
 WARNINGS_REMEMBERED = 1000
 THROTTLED = "HTTP status 429, too many requests"
 
@@ -54,8 +52,6 @@ class Cluster:
         self.retry_delays: dict[str, tuple[float, float | None]] = {}
         # For each subscription: its description, or None if the node has not told it.
         self.definitions: dict[str, dict[str, Any] | None] = {}
-        self._next_search = 0.0
-        self._probe_seconds = PROBE_SECONDS
         self._warned: set[str] = set()
         # For each namespace of snapshots: the settings and the version of the last refused one.
         self.refused_snapshots: dict[str, tuple[object, int]] = {}
@@ -107,36 +103,9 @@ class Cluster:
         if self.current is node:
             self.current = self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
 
-    async def find_better_node(self, reach: int | None, needed: str | None = None) -> bool:
-        """Changes to a node that reaches more members than a node that is cut off has said.
-
-        That node must know the subscription whose path is `needed`.
-        """
-        if reach is None or len(self.nodes) == 1 or time.monotonic() < self._next_search:
-            return False
-        request = Request("GET", "/readyz", {"read": True, "reach": reach + 1})
-        seconds = self._probe_seconds
-        for node in self.nodes:
-            if await self._probe(node, request, seconds) and (
-                needed is None or await self._probe(node, Request("GET", needed, {}), seconds)
-            ):
-                self.current.silent_since = math.inf
-                self.current = node
-                return True
-        self._next_search = time.monotonic() + SEARCH_PAUSE_SECONDS
-        return False
-
-    async def _probe(self, node: Node, request: Request, seconds: float) -> bool:
-        try:
-            exchange = Exchange(node, await node.connect(seconds), seconds)
-            with contextlib.closing(exchange):
-                await exchange.start(self.identity.named(request))
-                await exchange.read_all()
-        except OSError as error:
-            if isinstance(error, TimeoutError):
-                self._probe_seconds = max(PROBE_SECONDS, min(2 * seconds, self.silence_limit))
-            return False
-        return exchange.status == 200
+    def change_to(self, node: Node) -> None:
+        self.current.silent_since = math.inf
+        self.current = node
 
     async def call(self, request: Request, timeout: float | None = None) -> Any:
         """Sends a request that is safe to repeat, and returns its JSON, or the first line of it."""

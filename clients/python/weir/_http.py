@@ -111,8 +111,6 @@ class Node:
         return None
 
     async def connect(self, seconds: float, tcp_seconds: float = math.inf) -> Connection:
-        if connection := self.take_idle():
-            return connection
         return await self._runtime.connect(*self._address, self._tls, seconds, tcp_seconds)
 
     def release(self, connection: Connection) -> None:

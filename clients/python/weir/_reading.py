@@ -9,6 +9,7 @@ from ._cluster import Attempts, Cluster, TokenWait, parse_json
 from ._errors import BadRequest, Gone, Unavailable, WeirError, error_of_mark
 from ._events import Event, Removal, duration_text, pattern_of, removal_of
 from ._http import Exchange, Request
+from ._search import Search
 
 OnGone = Callable[[Removal], object]
 OnRestore = Literal["fail", "continue"]
@@ -71,7 +72,7 @@ class AsyncEvents:
         timeout = deadline - time.monotonic() if follows else cluster.timeout
         token_wait = TokenWait.ENDLESS if follows and deadline == math.inf else TokenWait.NONE
         self._attempts = Attempts(cluster, max(timeout, 0.001), token_wait=token_wait)
-        self._heartbeat = max(self._attempts.silence / 2, 0.1) if follows else 0
+        self._heartbeat = max(self._attempts.silence / 4, 0.1) if follows else 0
         if follows:  # heartbeats tell a quiet node from a dead one
             self._query["heartbeat"] = duration_text(self._heartbeat)
         self._exchange: Exchange | None = None
@@ -88,7 +89,7 @@ class AsyncEvents:
         self._next_number = query["from-number"] if self._counts and not has_start else None
         self._told = range(0)  # the numbers of the last notice
         self._keeps_cursor = False
-        self._reach: int | None = None  # of the last mark, if the node is cut off
+        self._search = Search(cluster)
 
     def __aiter__(self) -> Self:
         return self
@@ -114,6 +115,7 @@ class AsyncEvents:
         self._disconnect()
 
     def _disconnect(self) -> None:
+        self._search.stop()
         if self._exchange:
             self._exchange.close()
         self._exchange = None
@@ -170,7 +172,6 @@ class AsyncEvents:
                 f"plain events in {names[0] if isinstance(names, list) else names} were skipped",
                 "they were stored without an expect, so they have no numbers",
             )
-        self._reach = mark.get("reach")
         cursor = mark.get("cursor", self.cursor)
         self._has_advanced |= cursor != self.cursor
         if not self._keeps_cursor:
@@ -178,6 +179,9 @@ class AsyncEvents:
         self._is_done |= mark["mark"] == "end"
         if mark["mark"] == "caught-up" or (mark["mark"] == "end" and self._left != 0):
             self.caught_up = True
+        if mark["mark"] == "heartbeat" and self._search.change_node(mark.get("reach")):
+            self._lines.clear()
+            self._disconnect()
 
     def _request(self) -> Request:
         query = self._query | {"limit": self._left}
@@ -214,10 +218,8 @@ class AsyncEvents:
         self._has_advanced = False
         left = self._deadline - time.monotonic()
         if left <= 0 and self._left != 0:
+            self._search.stop()
             raise Unavailable("the time for the read has passed")
-        reach, self._reach = self._reach, None
-        if self._left != 0 and await self._cluster.find_better_node(reach):
-            self._disconnect()
         if not self._exchange:
             await self._connect()
             return True

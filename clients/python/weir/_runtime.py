@@ -59,6 +59,14 @@ class Waker(Protocol):
         ...
 
 
+class Task(Protocol):
+    def done(self) -> bool:
+        ...
+
+    def cancel(self) -> object:
+        ...
+
+
 class Runtime(Protocol):
     async def connect(
         self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float, most: float = inf
@@ -73,6 +81,9 @@ class Runtime(Protocol):
 
     def spawn(self, action: Action, ended: Callable[[], object]) -> None:
         """Runs the action once in the background, and calls `ended` however it ends."""
+
+    def start(self, action: Action) -> Task:
+        """Runs an action in the background. It may only wait for connections that it has made."""
 
     async def sleep(self, seconds: float) -> None:
         ...
@@ -151,11 +162,61 @@ class _BlockingConnection:
     __del__ = close
 
 
+class _BlockingTask(threading.Thread):
+    """`cancel` shuts the thread's sockets down, which ends its waits."""
+
+    def __init__(self, action: Action) -> None:
+        super().__init__(name="weir", daemon=True)
+        self._action = action
+        self._sockets: list[socket.socket] = []  # duplicates, because TLS takes a socket over
+        self._is_cancelled = False
+        self._sockets_lock = threading.RLock()  # a signal handler may cancel too
+
+    def run(self) -> None:
+        try:
+            run(self._action())
+        finally:
+            self.cancel()
+
+    def done(self) -> bool:
+        return not self.is_alive()
+
+    def cancel(self) -> None:
+        if self.done() or sys.is_finalizing():  # a fork or the exit may have left the lock taken
+            return
+        with self._sockets_lock:
+            self._is_cancelled = True
+            while self._sockets:
+                with self._sockets.pop() as tcp, contextlib.suppress(OSError):
+                    tcp.shutdown(socket.SHUT_RDWR)
+
+    def create_connection(self, address: Address, seconds: float) -> socket.socket:
+        """Like the function of `socket`, which hides its socket during the handshake."""
+        failure = OSError("the name has no address")
+        for family, kind, _, _, target in socket.getaddrinfo(*address, type=socket.SOCK_STREAM):
+            try:
+                with socket.socket(family, kind) as tcp:
+                    with self._sockets_lock:
+                        if self._is_cancelled:
+                            raise ConnectionAbortedError
+                        self._sockets.append(tcp.dup())
+                    tcp.settimeout(seconds)
+                    tcp.connect(target)
+                    return tcp.dup()
+            except OSError as error:
+                failure = error
+        raise failure
+
+
 class BlockingRuntime:
     async def connect(
         self, host: str, port: int, tls: ssl.SSLContext | None, seconds: float, most: float = inf
     ) -> Connection:
-        connected = socket.create_connection((host, port), min(seconds, most))
+        thread = threading.current_thread()
+        if isinstance(thread, _BlockingTask):
+            connected = thread.create_connection((host, port), min(seconds, most))
+        else:
+            connected = socket.create_connection((host, port), min(seconds, most))
         _tune(connected)
         if tls:
             connected.settimeout(seconds)
@@ -182,6 +243,13 @@ class BlockingRuntime:
             threading.Thread(target=context.run, args=(once,), name="weir", daemon=True).start()
         except RuntimeError:  # the system has no further thread
             once()
+
+    def start(self, action: Action) -> Task:
+        task = _BlockingTask(action)
+        if not sys.is_finalizing():
+            with contextlib.suppress(RuntimeError):  # without a further thread, it counts as done
+                task.start()
+        return task
 
     async def sleep(self, seconds: float) -> None:
         time.sleep(seconds)
@@ -344,10 +412,13 @@ class AsyncioRuntime:
         return _AsyncioWaker()
 
     def spawn(self, action: Action, ended: Callable[[], object]) -> None:
+        self.start(action).add_done_callback(lambda _: ended())
+
+    def start(self, action: Action) -> asyncio.Task[None]:
         task = asyncio.create_task(action())
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
-        task.add_done_callback(lambda _: ended())
+        return task
 
     async def sleep(self, seconds: float) -> None:
         await asyncio.sleep(seconds)

@@ -29,6 +29,7 @@ from ._http import Request
 from ._producing import store
 from ._reading import OnGone
 from ._replies import correlation_of, would_deliver
+from ._search import Search
 from ._time_limit import TimeLimit, limit_seconds
 
 WAIT_SECONDS = 20.0
@@ -216,6 +217,7 @@ class Worker:
         self._held: set[str] = set()
         self._ack_wait = 0.0
         self._reach: int | None = None  # of the last answer, if the node is cut off
+        self._search = Search(cluster, subscription_path(name))
         self._stop_extending: Callable[[], object] = lambda: None
         self._limit_seconds = limit_seconds(time_limit)
         self._cancel_limit: Callable[[], object] = lambda: None
@@ -288,6 +290,7 @@ class Worker:
         """Gives the unsettled jobs back. The current one has failed, unless `is_interrupted`."""
         self._cancel_limit()
         self._stop_extending()
+        self._search.stop()
         leases = set(self._held)
         if self._current in leases and not is_interrupted:
             leases.remove(self._current)
@@ -382,8 +385,8 @@ class Worker:
 
     async def _fetch(self, wait: float) -> None:
         # Only now, because the better node may lack the last jobs.
-        await self.cluster.find_better_node(self._reach, subscription_path(self.name))
-        answer = await self._poll(wait)
+        self._search.change_node(self._reach)
+        answer = await self._poll(self._search.limit_wait(wait))
         self._reach = answer.get("reach")
         self._subscription_has_backoff = bool(answer.get("retry_delay_ms"))
         self._fetched.extend(answer["events"])

@@ -16,7 +16,6 @@ use tokio_rustls::TlsConnector;
 use crate::backoff::Backoffs;
 use crate::http::Node;
 use crate::identity::Identity;
-use crate::routing::Search;
 use crate::sharing::Queue;
 use crate::token::{Token, bearer};
 use crate::{Error, Result};
@@ -35,7 +34,6 @@ pub(crate) struct Cluster {
     pub identity: Identity,
     pub token: Token,
     pub timeout: Duration,
-    pub search: Mutex<Search>,
     pub sharing: Mutex<Queue>,
     pub backoffs: Backoffs,
     warned: Mutex<HashSet<String>>,
@@ -179,7 +177,6 @@ impl ClientBuilder {
             identity: self.identity?,
             token: self.token?,
             timeout: self.timeout,
-            search: Mutex::default(),
             sharing: Mutex::default(),
             backoffs: Backoffs::default(),
             warned: Mutex::default(),

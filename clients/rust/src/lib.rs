@@ -38,6 +38,7 @@ mod produce;
 mod read;
 mod replies;
 mod routing;
+mod search;
 mod selection;
 mod sharing;
 mod stream;

@@ -5,32 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
-use hyper::Method;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use crate::client::Cluster;
-use crate::connection::Limits;
-use crate::http::{Failure, Request};
-use crate::subscription::path_of;
-use crate::token::Bearer;
 
 const SILENCE_MAX: Duration = Duration::from_secs(10);
-const PROBE_TIME_MIN: Duration = Duration::from_secs(2);
-const SEARCH_PAUSE: Duration = Duration::from_secs(5);
-
-/// The next search for a better node.
-#[derive(Clone, Copy)]
-pub(crate) struct Search {
-    earliest: Instant,
-    probe_time: Duration,
-}
-
-impl Default for Search {
-    fn default() -> Self {
-        Self { earliest: Instant::now(), probe_time: PROBE_TIME_MIN }
-    }
-}
 
 impl Cluster {
     /// Returns the time after which a node that sends nothing has failed.
@@ -52,6 +32,10 @@ impl Cluster {
     /// Moves on from a failed node, unless a concurrent call has done so.
     pub fn leave(&self, index: usize) -> bool {
         self.change(index, (index + 1) % self.nodes.len())
+    }
+
+    pub fn change_to(&self, index: usize) {
+        self.change(self.current.load(Relaxed), index);
     }
 
     fn change(&self, from: usize, to: usize) -> bool {
@@ -86,52 +70,5 @@ impl Cluster {
                 return (index, place);
             }
         }
-    }
-
-    /// Changes to a node that reaches more members than a node that is cut off has said.
-    /// That node must know the subscription.
-    pub async fn find_better_node(&self, reach: Option<u32>, subscription: Option<&str>) -> bool {
-        let Some(reach) = reach.filter(|_| self.nodes.len() > 1) else { return false };
-        let Search { earliest, probe_time } = *self.search.lock().unwrap();
-        if Instant::now() < earliest {
-            return false;
-        }
-        let mut ready = Request::new(Method::GET, "/readyz");
-        ready.set("read", true);
-        ready.set("reach", reach.saturating_add(1));
-        let mut next_time = probe_time;
-        for index in 0..self.nodes.len() {
-            let mut found = self.probe(index, &ready, None, probe_time).await;
-            if let (Ok(true), Some(name)) = (&found, subscription) {
-                let show = Request::new(Method::GET, path_of(name));
-                let bearer = self.token.cached(None).flatten();
-                found = self.probe(index, &show, bearer.as_ref(), probe_time).await;
-            }
-            match found {
-                Ok(true) => {
-                    self.change(self.current.load(Relaxed), index);
-                    *self.search.lock().unwrap() = Search::default();
-                    return true;
-                }
-                Err(Failure::Silent { .. }) => {
-                    next_time = self.silence().min(probe_time * 2).max(PROBE_TIME_MIN);
-                }
-                _ => {}
-            }
-        }
-        *self.search.lock().unwrap() =
-            Search { earliest: Instant::now() + SEARCH_PAUSE, probe_time: next_time };
-        false
-    }
-
-    async fn probe(
-        &self,
-        index: usize,
-        request: &Request,
-        bearer: Option<&Bearer>,
-        time: Duration,
-    ) -> Result<bool, Failure> {
-        let answer = self.identity.send(&self.nodes[index], request, bearer, Limits::uniform(time));
-        Ok(answer.await?.status == 200)
     }
 }

@@ -15,6 +15,7 @@ use serde::Deserialize;
 use crate::attempts::Attempts;
 use crate::event::OnGone;
 use crate::http::{Answer, Failure, JSON_BYTES_MAX, Request};
+use crate::search::Search;
 use crate::{Error, ErrorKind, Event, Message, Read, Removal, Result};
 
 const HEARTBEAT_MIN: Duration = Duration::from_millis(100);
@@ -58,7 +59,7 @@ impl Events {
         let mut attempts = Attempts::for_read(&read.client, &read.request);
         if read.request.has_any(&["follow"]) {
             // Heartbeats tell a quiet node from a dead one.
-            let heartbeat = HEARTBEAT_MIN.max(read.client.0.silence() / 2);
+            let heartbeat = HEARTBEAT_MIN.max(read.client.0.silence() / 4);
             read.request.set_duration("heartbeat", heartbeat);
             attempts = Attempts::within(&read.client, Duration::MAX).waiting(heartbeat);
         } else {
@@ -87,6 +88,7 @@ impl Stream for Events {
                         let client = progress.read.client.clone();
                         return Poll::Ready(Some(Ok(Message { event, client })));
                     }
+                    Ok(None) if source.has_moved => State::Moved(source),
                     Ok(None) if progress.has_ended => State::Waiting(source.drain().boxed()),
                     Ok(None) => State::Waiting(source.receive().boxed()),
                     Err(failure) => State::Broken(source, failure),
@@ -127,8 +129,8 @@ struct Source {
     attempts: Attempts,
     answer: Answer,
     buffer: BytesMut,
-    /// Of the last mark, if the node is cut off.
-    reach: Option<u32>,
+    search: Search,
+    has_moved: bool,
 }
 
 impl Source {
@@ -138,10 +140,6 @@ impl Source {
 
     /// Waits for a whole line.
     async fn receive(mut self: Box<Self>) -> Result<State> {
-        let reach = self.reach.take();
-        if self.attempts.cluster.find_better_node(reach, None).await {
-            return Ok(State::Moved(self));
-        }
         let failure = loop {
             match self.answer.chunk().await {
                 Ok(Some(chunk)) if self.buffer.len() < JSON_BYTES_MAX => {
@@ -246,7 +244,8 @@ impl Progress {
                 attempts,
                 answer: opened?,
                 buffer: BytesMut::new(),
-                reach: None,
+                search: Search::default(),
+                has_moved: false,
             })))
         })
     }
@@ -258,8 +257,12 @@ impl Progress {
                 Ok(event) => event,
                 Err(error) => {
                     let mark: Mark = serde_json::from_slice(&line).map_err(|_| error)?;
-                    source.reach = mark.reach;
+                    source.has_moved = mark.mark == "heartbeat"
+                        && source.search.change_node(&source.attempts.cluster, mark.reach, None);
                     self.note(mark, &line)?;
+                    if source.has_moved {
+                        break;
+                    }
                     continue;
                 }
             };

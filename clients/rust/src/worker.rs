@@ -22,6 +22,7 @@ use crate::claim::Claim;
 use crate::event::OnGone;
 use crate::http::{Request, escape};
 use crate::leases::{CLEANUP_TIME, Leases, Queue};
+use crate::search::Search;
 use crate::{Client, Error, ErrorKind, Event, Message, NewEvent, Produce, Removal, Result};
 
 const TIMER_ID_DIGITS: usize = 25;
@@ -38,6 +39,7 @@ impl Client {
             time_limit: None,
             on_gone: None,
             reach: None,
+            search: Search::default(),
         }
     }
 }
@@ -54,6 +56,7 @@ pub struct Work {
     on_gone: Option<OnGone>,
     /// Of the last answer, if the node is cut off.
     reach: Option<u32>,
+    search: Search,
 }
 
 impl Work {
@@ -109,10 +112,10 @@ impl Work {
             request.set("limit", self.batch);
             request.set("request", unique_key());
             let mut long_poll = request.clone();
-            let wait = WAIT_MAX.min(idle.saturating_sub(started.elapsed()));
-            long_poll.set_duration("wait", wait);
             // Only now, because the better node may lack the last jobs.
-            self.client.0.find_better_node(self.reach, Some(&self.name)).await;
+            self.search.change_node(&self.client.0, self.reach, Some(&self.name));
+            let wait = self.search.limit_wait(WAIT_MAX.min(idle.saturating_sub(started.elapsed())));
+            long_poll.set_duration("wait", wait);
             let mut attempts = Attempts::within(&self.client, timeout).waiting(wait);
             let answer = tokio::select! {
                 answer = attempts.call(long_poll) => answer,

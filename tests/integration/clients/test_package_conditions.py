@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Every package in clients/ among timeouts, proxies, many callers, deployments and slow links."""
 
+import contextlib
 import json
 import os
 import pathlib
@@ -9,6 +10,7 @@ import time
 from harness.certificates import Authority
 from harness.cluster import Cluster
 from harness.http_front import HttpFront, Seen
+from harness.http_requests import ask
 from harness.package_client import (
     COMPILED,
     MOMENT,
@@ -22,8 +24,18 @@ from harness.package_client import (
     work,
 )
 from harness.raw_http import open_tails
+from harness.silent_address import SilentAddress
 from harness.slow_proxy import SlowProxy
-from harness.weir_test import Server, deadline_in, expect, expect_equal, main, slow_test, wait_until
+from harness.weir_test import (
+    Server,
+    deadline_in,
+    expect,
+    expect_equal,
+    main,
+    slow_test,
+    test,
+    wait_until,
+)
 
 TLS = "https://127.0.0.1"
 Callers = list[list[dict]]
@@ -457,6 +469,57 @@ def a_linearizable_read_finds_the_timer_of_another_node_or_fails(folder, package
         impatient = Client(package, second, timeout=MOMENT)
         impatient.fails("Unavailable", "timers", pattern="/*", linearizable=True)
         impatient.fails("Unavailable", "timer", id=id, linearizable=True)
+
+
+def read_beside_searches(package: str, cut_off: Server, majority: Server) -> None:
+    """All of this happens while the first probes of the witness wait, so none has timed out."""
+    with contextlib.ExitStack() as stack:
+        first, second, of_tail, of_worker, of_mover = (
+            stack.enter_context(SilentAddress()) for _ in range(5)
+        )
+        witness = Client(package, cut_off, first, second)
+        tail = Client(package, cut_off, of_tail)
+        worker = Client(package, cut_off, of_worker)
+        mover = Client(package, cut_off, of_mover, majority)
+        for client in witness, tail, worker, mover:
+            client.send("consume", patterns=["/nothing"]).items()  # it has started
+
+        def deliver(text: str, *readers: Client) -> None:
+            cut_off.produce(f"/{package}", text)
+            for reader in readers:
+                expect_equal(reader.take("item")["text"], text, f"the next event of {package}")
+
+        subscribe(cut_off, package)
+        majority.produce(f"/{package}", "majority")
+        for client, options in (witness, {}), (tail, {"limit": 2}), (mover, {}):
+            client.send("consume", patterns=[f"/{package}"], follow=True, **options)
+        deliver("1", witness, tail)
+        silent = first, second, of_tail
+        wait_until(lambda: all(each.waiting() for each in silent), f"all probes of {package}", 20)
+        worker.send("work", subscription=package, stop_after=2).take("item")
+        wait_until(of_worker.waiting, f"the probe of a worker of {package}", 20)
+        deliver("2", witness, tail, worker)
+        while (text := mover.take("item")["text"]) != "majority":
+            expect(text in ("1", "2"), f"an event of {package} before it moved", text)
+        for client in tail, worker:
+            client.items()
+            # An adapter's event loop, which closes the sockets, runs only during a command.
+            client.send("consume", patterns=["/nothing"]).items()
+        ended = of_tail, of_worker, of_mover
+        wait_until(lambda: not any(each.waiting() for each in ended), f"no probe of {package}", 20)
+        expect_equal((first.waiting(), second.waiting()), ([0], [0]), f"probes of {package}")
+
+
+@test
+def readers_go_on_while_they_ask_all_addresses_for_a_better_node(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        nodes = list(cluster.nodes.values())
+        cluster.wait_equal()
+        cluster.proxy.part([1], [2, 3])
+        probe = "/readyz?read&reach=2"
+        wait_until(lambda: ask(nodes[0], "GET", probe, status=None).status == 503, "a cut", 30)
+        for package in PACKAGES:
+            read_beside_searches(package, nodes[0], nodes[2])
 
 
 main()

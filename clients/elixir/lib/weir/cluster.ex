@@ -11,11 +11,9 @@ defmodule Weir.Cluster do
 
   alias Weir.{Config, HTTP, Pool, SharedRequest, Sharing}
 
-  @probe_ms 2_000
   @waiters_check_ms 100
   # Well below the time after which a node closes an idle connection.
   @idle_ms_max 30_000
-  @search_pause_ms 5_000
   @warnings_max 1_000
 
   @type kind :: :pooled | :streamed | :lane | :shared | :lease | :held
@@ -79,13 +77,11 @@ defmodule Weir.Cluster do
   @spec leave(Weir.client(), URI.t()) :: :ok
   def leave(client, node), do: GenServer.cast(client, {:leave, node})
 
-  @doc "Returns any uuid and a probe's time limit, or `:later` if a search has just failed."
-  @spec begin_search(Weir.client()) :: {:ok, String.t() | nil, pos_integer()} | :later
-  def begin_search(client), do: GenServer.call(client, :begin_search, :infinity)
+  @spec change_node(Weir.client(), URI.t()) :: :ok
+  def change_node(client, node), do: GenServer.call(client, {:change_node, node}, :infinity)
 
-  @doc "Changes to the node that was found. After a `:timeout`, the next search gets more time."
-  @spec end_search(Weir.client(), URI.t() | :none | :timeout) :: :ok
-  def end_search(client, result), do: GenServer.cast(client, {:end_search, result})
+  @spec uuid(Weir.client()) :: String.t() | nil
+  def uuid(client), do: GenServer.call(client, :uuid, :infinity)
 
   @doc "Sets the cluster's uuid unless it is known, and returns the uuid in force."
   @spec adopt(Weir.client(), String.t()) :: String.t()
@@ -111,8 +107,6 @@ defmodule Weir.Cluster do
        checking?: false,
        silent_since: nil,
        delays: %{},
-       probe_ms: @probe_ms,
-       next_search: now(),
        warned: MapSet.new()
      }}
   end
@@ -137,10 +131,12 @@ defmodule Weir.Cluster do
     {:reply, delays, if(given == [], do: state, else: put_in(state.delays[name], delays))}
   end
 
-  def handle_call(:begin_search, _from, state) do
-    answer = if now() < state.next_search, do: :later, else: {:ok, state.uuid, state.probe_ms}
-    {:reply, answer, state}
+  def handle_call({:change_node, node}, _from, state) do
+    {before, rest} = Enum.split_while(state.nodes, &(&1 != node))
+    {:reply, :ok, state |> change_to(rest ++ before) |> admit()}
   end
+
+  def handle_call(:uuid, _from, state), do: {:reply, state.uuid, state}
 
   def handle_call({:adopt, found}, _from, state) do
     uuid = state.uuid || found
@@ -165,17 +161,6 @@ defmodule Weir.Cluster do
     do: {:noreply, state |> change_to(others ++ [node]) |> admit()}
 
   def handle_cast({:leave, _other_node}, state), do: {:noreply, state}
-
-  def handle_cast({:end_search, %URI{} = node}, state) do
-    {before, rest} = Enum.split_while(state.nodes, &(&1 != node))
-    {:noreply, state |> change_to(rest ++ before) |> admit()}
-  end
-
-  def handle_cast({:end_search, failure}, state) do
-    longer = min(2 * state.probe_ms, Config.silence(state.config))
-    probe_ms = if failure == :timeout, do: max(longer, @probe_ms), else: state.probe_ms
-    {:noreply, %{state | next_search: now() + @search_pause_ms, probe_ms: probe_ms}}
-  end
 
   def handle_cast({:warn, text}, %{warned: warned} = state) do
     if text not in warned, do: Logger.warning("weir: " <> text)

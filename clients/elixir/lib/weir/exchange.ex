@@ -54,57 +54,6 @@ defmodule Weir.Exchange do
       outcome
   end
 
-  @doc """
-  Changes to a node that reaches more members than a node that is cut off has said. That node must
-  know the subscription whose path is `needed`.
-  """
-  @spec find_better_node(Config.t(), non_neg_integer() | nil, String.t() | nil) :: boolean()
-  def find_better_node(config, reach, needed \\ nil)
-
-  def find_better_node(%{nodes: [_, _ | _]} = config, reach, needed) when is_integer(reach) do
-    case Cluster.begin_search(config.name) do
-      {:ok, uuid, ms} ->
-        query = [read: true, reach: reach + 1]
-        request = HTTP.request("GET", "/readyz", query, "", [{"If-Weir-Cluster", uuid}])
-
-        found =
-          Enum.reduce_while(config.nodes, :none, &examine(config, &1, &2, {request, needed, ms}))
-
-        Cluster.end_search(config.name, found)
-        is_struct(found, URI)
-
-      :later ->
-        false
-    end
-  end
-
-  def find_better_node(_config, _reach, _needed), do: false
-
-  defp examine(config, node, failure, {request, needed, ms}) do
-    with :ok <- probe(config, node, request, ms),
-         :ok <- probe_subscription(config, node, needed, ms) do
-      {:halt, node}
-    else
-      {:error, :timeout} -> {:cont, :timeout}
-      _unsuitable -> {:cont, failure}
-    end
-  end
-
-  defp probe_subscription(_config, _node, nil, _ms), do: :ok
-
-  defp probe_subscription(config, node, path, ms) do
-    with {:ok, token} <- Token.fetch(config, nil, ms),
-         do: probe(config, node, HTTP.request("GET", path, [], "", [Token.header(token)]), ms)
-  end
-
-  defp probe(config, node, request, ms) do
-    with {:ok, conn} <- HTTP.connect(node, config.ssl.(), ms) do
-      answer = HTTP.start(conn, request, ms)
-      HTTP.close(conn)
-      with {:ok, %{status: 200}} <- answer, do: :ok
-    end
-  end
-
   defp on_connection(call, nil, request) do
     case HTTP.connect(call.node, call.config.ssl.(), call.connect[call.node.scheme]) do
       {:ok, conn} ->

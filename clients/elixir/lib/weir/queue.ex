@@ -2,7 +2,7 @@ defmodule Weir.Queue do
   @moduledoc false
   # The requests that concern a durable subscription. All are safe to repeat.
 
-  alias Weir.{Attempts, Cluster, Codec, Config, Error, Exchange, HTTP}
+  alias Weir.{Attempts, Cluster, Codec, Config, Error, HTTP}
 
   @changeable ~w(attempts ack_wait concurrency retry_delay retry_delay_max)a
   @fixed ~w(from since from_number attributes any_attributes order group_key queue
@@ -144,9 +144,6 @@ defmodule Weir.Queue do
   @spec next(t(), String.t(), pos_integer(), keyword()) :: Weir.result(map())
   def next({config, name}, id, limit, opts) do
     {per_key, opts} = Keyword.pop(opts, :per_key)
-    {reach, opts} = Keyword.pop(opts, :reach)
-    # Only now, because the better node may lack the last events.
-    Exchange.find_better_node(config, reach, path(name))
     query = [request: id, limit: limit, per_key: per_key, wait: Codec.duration(opts[:wait])]
     Attempts.call(config, HTTP.request("POST", path(name) <> "/next", query), opts)
   end
@@ -195,5 +192,6 @@ defmodule Weir.Queue do
   def reason(exception) when is_exception(exception), do: reason(Exception.message(exception))
   def reason(term), do: reason(inspect(term))
 
-  defp path(name), do: "/subscriptions/" <> HTTP.escape(name)
+  @spec path(String.t()) :: String.t()
+  def path(name), do: "/subscriptions/" <> HTTP.escape(name)
 end

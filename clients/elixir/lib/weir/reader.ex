@@ -3,7 +3,7 @@ defmodule Weir.Reader do
   # A read that continues from its cursor, or from its next number, when an answer is cut off.
   # It takes bytes from the socket only on demand, so a slow consumer slows the node down.
 
-  alias Weir.{Attempts, Cluster, Codec, Error, Exchange, HTTP, Mark}
+  alias Weir.{Attempts, Cluster, Codec, Error, HTTP, Mark, Search}
 
   @parameters ~w(follow from last from_number latest before until parent
                  order wait_for linearizable)a
@@ -25,6 +25,7 @@ defmodule Weir.Reader do
     :cursor,
     :counts?,
     :next_number,
+    :search,
     lines: [],
     partial: "",
     told: [],
@@ -66,7 +67,7 @@ defmodule Weir.Reader do
     Enum.each(Codec.guesses(opts[:since]), &Cluster.warn_once(config.name, &1))
     attempts = Attempts.new(config, streams?: true, timeout: opts[:follow] && :infinity)
     # Heartbeats tell a quiet node from a dead one.
-    heartbeat = if opts[:follow], do: max(div(attempts.silence, 2), 100)
+    heartbeat = if opts[:follow], do: max(div(attempts.silence, 4), 100)
     # A number tells a node exactly what was read, so it is the better place to resume from.
     counts? = opts[:from_number] && !Enum.any?(@filters, &opts[&1])
     # A resumed read of the last events must not go on to newer ones.
@@ -154,7 +155,7 @@ defmodule Weir.Reader do
 
     %{reader | done?: kind == "end"}
     |> advance(mark)
-    |> leave_if_cut_off(mark["reach"])
+    |> leave_if_cut_off(mark)
     |> emit_mark(@marks[kind])
   end
 
@@ -165,13 +166,18 @@ defmodule Weir.Reader do
     {[event], advance(%{reader | behind?: false, advanced?: true}, fields)}
   end
 
-  defp leave_if_cut_off(reader, reach) do
-    if Exchange.find_better_node(reader.attempts.config, reach) do
-      HTTP.close(reader.conn)
-      %{reader | conn: nil, lines: [], partial: ""}
-    else
-      reader
+  defp leave_if_cut_off(reader, %{"mark" => "heartbeat"} = mark) do
+    case Search.change_node(reader.search, reader.attempts.config, mark["reach"], nil) do
+      {true, _search} -> close(reader)
+      {false, search} -> %{reader | search: search}
     end
+  end
+
+  defp leave_if_cut_off(reader, _mark), do: reader
+
+  defp close(reader) do
+    HTTP.close(reader.conn)
+    %{reader | conn: nil, lines: [], partial: "", search: Search.stop(reader.search)}
   end
 
   defp advance(%{behind?: false} = reader, %{"cursor" => cursor}) when cursor != reader.cursor,
@@ -196,21 +202,20 @@ defmodule Weir.Reader do
   defp resume(%{left: 0} = reader, _cause), do: {:halt, reader}
 
   defp resume(reader, cause) do
-    HTTP.close(reader.conn)
+    closed = close(reader)
     attempts = if reader.advanced?, do: Attempts.reset(reader.attempts), else: reader.attempts
 
     case Attempts.failed(attempts, reader.conn.node, {:lost, cause}) do
-      {:ok, attempts} ->
-        {[], %{reader | attempts: attempts, conn: nil, lines: [], partial: "", advanced?: false}}
-
-      {:error, error} ->
-        raise error
+      {:ok, attempts} -> {[], %{closed | attempts: attempts, advanced?: false}}
+      {:error, error} -> raise error
     end
   end
 
   defp disconnect(%{conn: nil}), do: :ok
 
   defp disconnect(reader) do
+    Search.stop(reader.search)
+
     case reader.done? and HTTP.read(reader.conn, 0) do
       {:done, conn} -> Cluster.checkin(reader.attempts.config.name, conn)
       _ -> HTTP.close(reader.conn)

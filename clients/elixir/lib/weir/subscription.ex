@@ -7,7 +7,7 @@ defmodule Weir.Subscription do
 
   require Logger
 
-  alias Weir.{Codec, Config, Error, Event, Queue}
+  alias Weir.{Codec, Config, Error, Event, Queue, Search}
 
   @wait_ms 20_000
   @stop_ms 4_000
@@ -29,6 +29,7 @@ defmodule Weir.Subscription do
     :timer,
     :ack_wait,
     :reach,
+    :search,
     :delays?,
     :watchdog,
     :filter,
@@ -245,13 +246,25 @@ defmodule Weir.Subscription do
 
   defp release(state, leases), do: fetch(%{state | held: state.held -- leases, extensions: 0})
 
-  defp fetch(%{held: [], fetch: nil} = state) do
+  defp fetch(%{held: [], fetch: nil, queue: {config, name}} = state) do
     if state.timer, do: Process.cancel_timer(state.timer)
     id = state.request || Codec.random_key()
-    wait = if state.subscribed?, do: @wait_ms
-    opts = [timeout: :infinity, wait: wait, per_key: state.opts.per_key, reach: state.reach]
+    # Only now, because the better node may lack the last events.
+    {_changed?, search} = Search.change_node(state.search, config, state.reach, Queue.path(name))
+    wait = if state.subscribed?, do: Search.limit_wait(search, @wait_ms)
+    opts = [timeout: :infinity, wait: wait, per_key: state.opts.per_key]
     task = Task.async(Queue, :next, [state.queue, id, state.opts.batch, opts])
-    %{state | fetch: task, request: id, extend: nil, timer: nil, lost: [], late: []}
+
+    %{
+      state
+      | fetch: task,
+        request: id,
+        search: search,
+        extend: nil,
+        timer: nil,
+        lost: [],
+        late: []
+    }
   end
 
   defp fetch(state), do: state

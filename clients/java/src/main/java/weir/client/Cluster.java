@@ -2,10 +2,7 @@ package weir.client;
 
 import static java.lang.System.Logger.Level.WARNING;
 
-import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.node.ObjectNode;
-import java.io.IOException;
-import java.net.SocketTimeoutException;
 import java.util.List;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
@@ -15,8 +12,6 @@ import java.util.concurrent.atomic.AtomicReference;
 final class Cluster {
   static final System.Logger LOG = System.getLogger("weir.client");
   private static final int WARNINGS_REMEMBERED = 1000;
-  private static final long PROBE_MILLIS = 2000;
-  private static final long SEARCH_PAUSE_MILLIS = 5000;
 
   final List<Node> nodes;
   final Tokens tokens;
@@ -32,9 +27,7 @@ final class Cluster {
   private final Set<String> warnings = ConcurrentHashMap.newKeySet();
   private final AtomicReference<Node> current;
   private volatile boolean closed;
-  private volatile long probeMillis = PROBE_MILLIS;
   private volatile boolean closing;
-  private volatile long nextSearchMillis = nowMillis();
 
   Cluster(List<Node> nodes, Tokens tokens, Identity identity, long timeoutMillis, int places) {
     this.nodes = nodes;
@@ -75,56 +68,14 @@ final class Cluster {
     change(node, nodes.get((nodes.indexOf(node) + 1) % nodes.size()));
   }
 
+  void changeTo(Node node) {
+    change(current.get(), node);
+  }
+
   private void change(Node from, Node to) {
     if (current.compareAndSet(from, to)) {
       from.leave();
       to.noteProgress(); // a late request may have begun a silence after the node was left
-    }
-  }
-
-  /**
-   * Changes to a node that reaches more members than a node that is cut off has said. That node
-   * must know the subscription, unless it is null.
-   */
-  boolean findBetterNode(JsonNode reach, String subscription, Cancellation cancellation) {
-    if (!reach.isInt() || nodes.size() == 1 || nowMillis() < nextSearchMillis) {
-      return false;
-    }
-    Request request = Request.get("/readyz?read&reach=" + (reach.asInt() + 1));
-    boolean timedOut = false;
-    for (Node node : nodes) {
-      try {
-        if (probe(node, request, null, cancellation)
-            && (subscription == null || knows(node, subscription, cancellation))) {
-          change(current.get(), node);
-          return true;
-        }
-      } catch (IOException e) {
-        cancellation.check();
-        timedOut |= e instanceof SocketTimeoutException;
-      }
-    }
-    if (timedOut) {
-      long longer = Math.min(2 * probeMillis, Attempts.silenceMillis(timeoutMillis));
-      probeMillis = Math.max(PROBE_MILLIS, longer);
-    }
-    nextSearchMillis = nowMillis() + SEARCH_PAUSE_MILLIS;
-    return false;
-  }
-
-  private boolean knows(Node node, String subscription, Cancellation cancellation)
-      throws IOException {
-    Request request = Request.get("/subscriptions/" + Parameters.escape(subscription));
-    Tokens.Token token = tokens.peek();
-    return token != null && probe(node, request, token.secret, cancellation);
-  }
-
-  private boolean probe(Node node, Request request, String token, Cancellation cancellation)
-      throws IOException {
-    var limits = new Exchange.Limits(probeMillis, probeMillis, probeMillis);
-    try (Exchange exchange = cancellation.watch(new Exchange(node, limits))) {
-      exchange.start(request, token, identity.uuid(), null);
-      return exchange.status() == 200;
     }
   }
 

@@ -23,6 +23,7 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
   private final ReadOptions options;
   private final Cancellation cancellation = new Cancellation();
   private final Attempts attempts;
+  private final Search search;
 
   /** A number tells a node exactly what was read, so it is a better start than a cursor. */
   private final boolean resumesByNumber;
@@ -43,6 +44,7 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
   EventReader(Cluster cluster, ReadOptions options) {
     this.cluster = cluster;
     this.options = options;
+    search = new Search(cluster, null, cancellation);
     query = options.query.with("cursors", true);
     left = query.number("limit", Long.MAX_VALUE);
     query.findContradiction().ifPresent(cluster::warnOnce);
@@ -52,7 +54,7 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
       cursor = start;
     }
     if (query.hasAny("follow")) { // heartbeats tell a quiet node from a dead node
-      long heartbeat = Math.max(Attempts.silenceMillis(cluster.timeoutMillis) / 2, 100);
+      long heartbeat = Math.max(Attempts.silenceMillis(cluster.timeoutMillis) / 4, 100);
       query = query.with("heartbeat", Duration.ofMillis(heartbeat));
       attempts = new Attempts(cluster, Attempts.FOREVER, heartbeat, cancellation);
     } else {
@@ -102,6 +104,7 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
   @Override
   public void close() {
     cancellation.cancel();
+    search.stop();
     cluster.readers.remove(this);
   }
 
@@ -152,11 +155,12 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
         pending = line;
       } else {
         note(line);
-        leaveIfCutOff(line);
+        if (line.mark.equals("heartbeat") && search.changeNode(line.get("reach"))) {
+          disconnect();
+        }
       }
     } catch (IOException e) {
-      exchange.close();
-      lines = null;
+      disconnect();
       if (left != 0) {
         restartTimeoutAfterProgress();
         attempts.failed(exchange.node, e);
@@ -164,13 +168,10 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
     }
   }
 
-  private void leaveIfCutOff(Line mark) {
-    if (cluster.findBetterNode(mark.get("reach"), null, cancellation)) {
-      exchange.close();
-      lines = null;
-    } else if (mark.get("reach").isInt()) {
-      cancellation.watch(exchange); // the search has replaced it there
-    }
+  private void disconnect() {
+    search.stop();
+    exchange.close();
+    lines = null;
   }
 
   private void restartTimeoutAfterProgress() {

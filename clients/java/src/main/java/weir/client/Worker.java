@@ -92,6 +92,7 @@ public final class Worker implements Runnable, AutoCloseable {
   private final Handler handler;
   private final Leases leases;
   private final OwnReplies ownReplies;
+  private final Search search;
   private final Cancellation cancellation = new Cancellation();
   private final AtomicReference<Thread> runner = new AtomicReference<>();
   private final CountDownLatch finished = new CountDownLatch(1);
@@ -105,6 +106,7 @@ public final class Worker implements Runnable, AutoCloseable {
     onGone = options.onGone;
     leases = new Leases(cluster, options.subscription);
     ownReplies = new OwnReplies(cluster, options.subscription);
+    search = new Search(cluster, options.subscription, cancellation);
   }
 
   /**
@@ -122,6 +124,7 @@ public final class Worker implements Runnable, AutoCloseable {
     try {
       work();
     } finally {
+      search.stop();
       despiteInterrupt(leases::close);
       cluster.release(this);
       finished.countDown();
@@ -193,15 +196,15 @@ public final class Worker implements Runnable, AutoCloseable {
     }
   }
 
-  private JsonNode fetch(long waitMillis) {
+  private JsonNode fetch(long waitMillisMax) {
+    search.changeNode(reach); // only now, because the better node may lack the last jobs
+    long waitMillis = search.limitWait(waitMillisMax);
     // A repeat with the same id gets the same jobs, if the answer was lost.
     Parameters next =
         Parameters.NONE.with("limit", batch).with("request", UUID.randomUUID().toString());
     long timeout = idleMillis == Attempts.FOREVER ? Attempts.FOREVER : cluster.timeoutMillis;
     var attempts = new Attempts(cluster, timeout, waitMillis, cancellation);
     try {
-      // Only now, because the better node may lack the last jobs.
-      cluster.findBetterNode(reach, leases.subscription, cancellation);
       JsonNode answer =
           attempts.call(leases.request("next", next.with("wait", Duration.ofMillis(waitMillis))));
       reach = answer.path("reach");
