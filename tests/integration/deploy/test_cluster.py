@@ -3,8 +3,10 @@
 
 import os
 import re
+import select
 import shutil
 import signal
+import socket
 import subprocess
 
 from harness.cluster import free_base
@@ -14,6 +16,7 @@ from harness.weir_test import Skip, test, wait_until
 
 SCRIPT = os.path.join(ROOT, "deploy", "local-cluster")
 CLUSTER = os.path.join(BUILD, "cluster-of-tests")
+PROBE = b"GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n"
 FOLDER = os.path.join(CLUSTER, "1")
 SETTINGS = {"WEIR_CLUSTER_BUILD": os.path.relpath(BUILD, ROOT), "WEIR_CLUSTER_DIRECTORY": CLUSTER}
 
@@ -85,6 +88,37 @@ def a_cluster_goes_up_and_down(_):
         cluster("down", status=None)
 
 
+def ask_relay(port):
+    """Returns the connection, on which a request is under way."""
+    connection = socket.create_connection(("127.0.0.1", port + 200), timeout=30)
+    connection.sendall(PROBE)
+    return connection
+
+
+def is_answered(connection):
+    answer = b""
+    while not answer.endswith(b"ok\n") and (piece := connection.recv(4096)):
+        answer += piece
+    return answer.startswith(b"HTTP/1.1 200")
+
+
+def cut_clients_off(base):
+    """A connection that was silent is closed by `heal`, so it never gets an answer."""
+    with ask_relay(base) as near, ask_relay(base + 2) as old:
+        expect(is_answered(near) and is_answered(old), "no answer through the relay")
+        cluster("partition", "clients,1", "2,3")
+        with ask_relay(base + 1) as new:
+            old.sendall(PROBE)
+            near.sendall(PROBE)
+            expect(is_answered(near), "no answer from the clients' own side")
+            expect_equal(data_on(base + 200), data_on(base), "the events through the relay")
+            expect_equal(select.select([old, new], [], [], 0)[0], [], "answered or closed")
+            cluster("heal")
+            expect(not is_answered(old) and not is_answered(new), "a request has passed the cut")
+    with ask_relay(base + 2) as healed:
+        expect(is_answered(healed), "no answer after the cut")
+
+
 @test
 def a_network_is_parted_and_healed(_):
     if not BUILD.startswith(ROOT + os.sep):
@@ -100,9 +134,11 @@ def a_network_is_parted_and_healed(_):
         wait_until(lambda: "left" in data_on(base + 1), "the event on node 2", 20)
         expect_equal(data_on(base), ["left"], "node 1 while parted")
         expect_equal(data_on(base + 2), ["right"], "node 3 while parted")
+        expect_equal(data_on(base + 202), ["right"], "node 3 through the relay")
         cluster("heal")
         for port in range(base, base + 3):
             wait_until(lambda at=port: len(data_on(at)) == 2, f"both events on {port}", 30)
+        cut_clients_off(base)
 
         expect("majority" not in cluster("stop", "2").stderr, "a false warning")
         for words in (["stop", "3"], ["partition", "1", "2,3"]):
