@@ -149,6 +149,7 @@ cli_library = static_library(
     'import/import_undo.c',
     'link/copier.c',
     'link/copier_bookmark.c',
+    'link/copier_carry.c',
     'link/copier_echo.c',
     'link/copier_review.c',
     'link/copier_safety.c',

@@ -35,6 +35,7 @@ client_core_sources = files(
   'core/client_subscription.c',
   'core/core.c',
   'core/core_next.c',
+  'core/core_pieces.c',
   'core/events.c',
   'core/incoming.c',
   'core/pending.c',

@@ -99,7 +99,8 @@ static int ring_grow(struct produces *produces)
 static bool settings_equal(const struct produce_settings *a, const struct produce_settings *b)
 {
     return bytes_equal(a->after, b->after) && a->after_timeout_ms == b->after_timeout_ms &&
-           a->replicas == b->replicas && a->replicas_timeout_ms == b->replicas_timeout_ms;
+           a->replicas == b->replicas && a->replicas_timeout_ms == b->replicas_timeout_ms &&
+           a->is_separate == b->is_separate;
 }
 
 static struct outgoing *open_batch(const struct produces *produces)
@@ -190,6 +191,7 @@ static int add_conditions(struct produces *produces, const struct produces_call 
         .conditions = conditions,
         .parts = *parts,
         .timeout_ms = call->timeout_ms > 0 ? call->timeout_ms : TIMEOUT_MS_DEFAULT,
+        .is_resumable = call->is_resumable,
         .until = INSTANT_NEVER,
         .refusers_until = INSTANT_NEVER,
     };

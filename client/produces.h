@@ -14,6 +14,7 @@ struct produce_settings {
     uint32_t after_timeout_ms;
     uint32_t replicas;
     uint32_t replicas_timeout_ms;
+    bool is_separate;
 };
 
 enum outgoing_state {
@@ -29,6 +30,7 @@ struct conditional {
     struct produce_verdict verdict;
     struct parts parts; // of a transaction; otherwise zeros
     uint32_t timeout_ms;
+    bool is_resumable;
     bool is_unknown;        // an attempt may have been stored
     struct instant started; // the time limit starts at the first tick after the call
     struct instant until;
@@ -98,6 +100,7 @@ struct produces {
     uint64_t ticket_end;
     uint64_t ticket_failed; // of a failure that nothing may be stored behind; 0: none
     uint64_t unknown;       // events that a node was not sure of, and that are sent again
+    uint64_t resumed_bytes; // core_resumed_bytes of the connections that have ended
     bool has_denied;        // a batch may be marked as is_denied
     uint64_t pending_events;
     uint64_t pending_bytes;
@@ -130,6 +133,7 @@ struct produces_call {
     struct produce_settings settings;
     struct produce_conditions conditions;
     uint32_t timeout_ms; // with conditions; 0: the default
+    bool is_resumable;   // with conditions
     weir_on_produced *on_produced;
     void *context;
     uint64_t data_bytes_max;

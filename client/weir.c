@@ -309,7 +309,9 @@ static uint64_t end_connection(struct weir *weir, int err)
         return 0;
     }
     core_fail(connection->core, err, weir->lost_reason.text);
+    core_end_input(connection->core);
     weir_pump(weir);
+    weir->produces.resumed_bytes += core_resumed_bytes(connection->core);
     if (core_detail(connection->core) != DETAIL_NONE) {
         weir->lost_detail = weir->last_detail = (enum weir_detail)core_detail(connection->core);
     }
@@ -474,6 +476,7 @@ static int send_batch(const struct weir *weir, struct core *core, const struct o
         .after.timeout_ms = outgoing->settings.after_timeout_ms,
         .replicas = outgoing->settings.replicas,
         .replicas_timeout_ms = outgoing->settings.replicas_timeout_ms,
+        .is_separate = outgoing->settings.is_separate,
     };
     if (!weir->produces.is_last_id_here) {
         options.last_id = (struct last_id){.cluster = weir->cluster, .id = weir->produces.last_id};
@@ -489,14 +492,15 @@ static int send_batch(const struct weir *weir, struct core *core, const struct o
         .conditions = outgoing->conditional->conditions,
         .steps = buffer_bytes(&outgoing->conditional->parts.steps),
     };
-    return core_produce_numbered(core, &numbered, tag);
+    return outgoing->conditional->is_resumable ? core_produce_resumable(core, &numbered, tag)
+                                               : core_produce_numbered(core, &numbered, tag);
 }
 
 // Gives batches to the core as long as the socket keeps up; what waits here can be sent elsewhere.
 static void send_batches(struct weir *weir, struct core *core)
 {
     produces_linger(&weir->produces, weir->now);
-    while (core_output(core).length < OUTPUT_AHEAD) {
+    while (core_output(core).length < OUTPUT_AHEAD && !core_is_resuming(core)) {
         struct outgoing *outgoing = produces_queued(&weir->produces);
         if (!outgoing) {
             return;

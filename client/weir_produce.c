@@ -65,10 +65,12 @@ static int take_produce_options(struct weir *weir, const struct weir_produce_opt
         .after_timeout_ms = read.after_timeout_ms,
         .replicas = read.replicas,
         .replicas_timeout_ms = read.replicas_timeout_ms,
+        .is_separate = read.is_separate != 0,
     };
     call->on_produced = read.on_produced;
     call->context = read.context;
     call->timeout_ms = read.timeout_ms;
+    call->is_resumable = read.is_resumable != 0;
     if (err != 0) {
         return err;
     }
@@ -138,6 +140,12 @@ void weir_flush(struct weir *weir)
 uint64_t weir_pending(const struct weir *weir)
 {
     return weir->produces.pending_events;
+}
+
+uint64_t weir_resumed_bytes(const struct weir *weir)
+{
+    uint64_t present = weir->connection ? core_resumed_bytes(weir->connection->core) : 0;
+    return weir->produces.resumed_bytes + present;
 }
 
 static struct standing *find(const struct weir *weir, uint64_t number)

@@ -92,6 +92,8 @@ model = declare_dependency(link_with: model_library, dependencies: [base])
 
 wire_sources = files(
   'wire/envelope.c',
+  'wire/piece.c',
+  'wire/torn_delivery.c',
   'wire/lease_requests.c',
   'wire/removal_requests.c',
   'wire/filter_fields.c',

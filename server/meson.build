@@ -333,6 +333,7 @@ frontend_sources = files(
   'frontend/native.c',
   'frontend/output.c',
   'frontend/peer.c',
+  'frontend/piece_table.c',
   'frontend/http/answer.c',
   'frontend/http/backwards.c',
   'frontend/http/blob_search.c',

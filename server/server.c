@@ -24,6 +24,7 @@
 #include "server/config/memory_budget.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/settings.h"
+#include "server/frontend/piece_table.h"
 #include "server/frontend/resp/settings.h"
 #include "server/lifecycle.h"
 #include "server/log/logger.h"
@@ -71,7 +72,8 @@ struct server {
     struct http_settings http;
     struct resp_settings resp;
     struct resp_shared resp_shared;
-    struct net_frontend frontends[2];
+    struct native_settings native;
+    struct net_frontend frontends[3];
     unsigned listeners_count;                     // without the own socket
     char own_socket[CONFIG_SOCKET_BYTES_MAX + 1]; // in the data directory; empty: none
     bool needs_own_socket;
@@ -181,6 +183,11 @@ static int open_net(struct server *server, struct reason *reason)
     fill_resp(server);
     server->frontends[0] = (struct net_frontend){&FRONTEND_HTTP, &server->http};
     server->frontends[1] = (struct net_frontend){&FRONTEND_RESP, &server->resp};
+    server->frontends[2] = (struct net_frontend){&FRONTEND_NATIVE, &server->native};
+    server->native.pieces = piece_table_new(server->budget.connections_bytes / 2);
+    if (server->native.pieces == NULL) {
+        return reason_set(reason, ERR_MEMORY, "out of memory");
+    }
     struct net_config net = {
         .frontends = server->frontends,
         .frontends_count = sizeof server->frontends / sizeof server->frontends[0],
@@ -629,6 +636,7 @@ int server_close(struct server *server, struct reason *reason)
     }
     node_storage_abandon(&server->storage);
     net_free(server->net);
+    piece_table_free(server->native.pieces);
     tls_context_free(server->tls);
     tls_context_free(server->tls_links);
     if (server->has_started) {

@@ -222,6 +222,7 @@ struct append {
     struct bytes bytes;            // the events or chunks, encoded
     const struct append_run *runs; // APPEND_PRODUCE
     struct bytes system_event;     // PRODUCE, SYSTEM: an encoded event that follows atomically
+    bool is_separate;              // PRODUCE: not atomic; each chunk ends a produce
     uint32_t runs_count;
     uint32_t events;                     // how many events in all
     uint16_t actor;                      // ACTOR, HOLLOW; PRODUCE, SYSTEM: a result

@@ -1,6 +1,6 @@
 // Each transaction expects the version of the position from which its copies were read, and only
 // one is under way. So the target stores each event once, whatever rivals or late requests do.
-// After any doubt the copier forgets its batch and reads the position again.
+// After any doubt the copier reads the position again.
 //
 // To find a refused copy inside a produce without storing the copies before it, the copier sends
 // them on trial, with a version that the position cannot have. The target checks rights and limits
@@ -77,23 +77,13 @@ static bool is_news(uint64_t *last, const char *text)
     return differs;
 }
 
-void copier_start_over(struct copier *copier, struct instant at)
-{
-    link_batch_clear(&copier->batch);
-    copier->skipped = copier->missed = 0;
-    copier->obstacle = (struct copier_obstacle){0};
-    copier->subscribed_at = INSTANT_NEVER;
-    copier->step = COPIER_CONNECT;
-    copier->until = at;
-}
-
 // A position without copies may be stored although the same read or batch fails at each try. It
 // must then give the reason, or the link would look well.
 static void note_setback(struct copier *copier, const char *text)
 {
     bool was_copying =
         copier->step == COPIER_COLLECT || (copier->step == COPIER_SEND && copier->batch.chosen > 0);
-    if (was_copying && copier->pace.failures > 0) {
+    if (was_copying && copier->has_failed) {
         (void)copier_safety_want_dense(copier); // the line may carry only small transactions
     }
     if (was_copying && !copier->next.stuck[0] && ++copier->setbacks >= SETBACKS_TO_REPORT) {
@@ -105,6 +95,14 @@ static void note_setback(struct copier *copier, const char *text)
     }
 }
 
+static void forget_setbacks(struct copier *copier)
+{
+    if (copier->setbacks >= SETBACKS_TO_REPORT) {
+        copier->next.stuck[0] = '\0';
+    }
+    copier->setbacks = copier->pace.failures = 0;
+}
+
 void copier_fail(struct copier *copier, int status, const char *text, struct instant now)
 {
     assert(copier->step != COPIER_STOP && status != 0);
@@ -112,15 +110,19 @@ void copier_fail(struct copier *copier, int status, const char *text, struct ins
         copier_stop(copier, status, "%s", text);
         return;
     }
-    copier->has_failed = true;
     message_format(copier->failure, sizeof copier->failure, "%s", text);
     copier_say_once(copier, COPIER_WARNING, "%s (will retry)", text);
     struct duration max = copier_interval(copier, PAUSE_MAX_MS);
     if (!copier->next.stuck[0] && instant_reached(instant_add(copier->subscribed_at, max), now)) {
         copier->pace.failures = 0;
     }
-    note_setback(copier, text);
-    copier_start_over(copier, instant_add(now, link_pace_next_pause(&copier->pace, max)));
+    if (copier_carry_note_failure(copier, now)) {
+        forget_setbacks(copier);
+    } else {
+        note_setback(copier, text);
+    }
+    copier->has_failed = true;
+    copier_carry_over(copier, instant_add(now, link_pace_next_pause(&copier->pace, max)));
 }
 
 // --- The next step -----------------------------------------------------------------------------
@@ -208,6 +210,13 @@ static int choose_parts(struct copier *copier)
     return 0;
 }
 
+static void send_transaction(struct copier *copier, struct instant now)
+{
+    copier->timeout_ms = link_pace_timeout_ms(&copier->pace, copier->batch.chosen_bytes);
+    copier->sent_at = now;
+    copier->step = COPIER_SEND;
+}
+
 static int prepare_transaction(struct copier *copier, struct instant now)
 {
     if (choose_parts(copier) != 0) {
@@ -243,9 +252,12 @@ static int prepare_transaction(struct copier *copier, struct instant now)
         .name = copier->name,
         .data = {.data = copier->sent_json.data, .length = copier->sent_json.length},
     };
-    copier->timeout_ms = link_pace_timeout_ms(&copier->pace, copier->batch.chosen_bytes);
-    copier->sent_at = now;
-    copier->step = COPIER_SEND;
+    copier->key[0] = '\0';
+    if (copier->config.is_target_remote && copier->safety.are_dense && copier->batch.chosen > 0) {
+        snprintf(copier->key, sizeof copier->key, "%s-%" PRIu64, copier->next.run,
+                 ++copier->carry.transactions);
+    }
+    send_transaction(copier, now);
     return to.err;
 }
 
@@ -281,6 +293,7 @@ static int choose_step(struct copier *copier, struct instant now)
     } else if (obstacle.status != 0) {
         copier_stop(copier, obstacle.status, "%s", obstacle.text);
     } else if (obstacle.text[0]) {
+        copier_carry_forget(copier);
         copier_fail(copier, STATUS_FAILURE, obstacle.text, now);
     } else if (instant_reached(copier->stall.leave_at, now) || copier_safety_is_too_dense(copier)) {
         copier_start_over(copier, now);
@@ -304,7 +317,11 @@ int copier_on_subscribed(struct copier *copier, const char *cursor, struct insta
     copier_stall_note_subscribed(copier);
     copier_echo_forget_routes(copier);
     copier->has_waited = false;
-    int err = copier_set_text(&copier->next.cursor, cursor);
+    if (copier->batch.chosen > 0) {
+        send_transaction(copier, now);
+        return 0;
+    }
+    int err = copier->batch.count > 0 ? 0 : copier_set_text(&copier->next.cursor, cursor);
     return err != 0 ? err : choose_step(copier, now);
 }
 
@@ -358,6 +375,8 @@ int copier_on_event(struct copier *copier, const struct weir_event *event,
 {
     assert(copier_has_room(copier));
     copier_stall_note_passed(copier, event->id.counter);
+    copier->carry.is_kept = false; // until the cursor after this event is known
+    copier->carry.has_advanced = !copier->config.is_target_remote;
     struct link_copy copy;
     struct reason reason;
     int outcome = copier_echo_make_copy(copier, event, original, utc_ms, &copy, &reason);
@@ -382,6 +401,7 @@ int copier_on_gone(struct copier *copier, const struct weir_gone *gone)
          link_coverage_includes(&copier->next.earlier, gone->names, gone->up_to))) {
         return 0;
     }
+    copier->carry.is_kept = false;
     struct buffer notice = {0};
     if (gone_append_text(&notice, gone) != 0 || buffer_append(&notice, bytes_of("", 1)) != 0) {
         buffer_deinit(&notice);
@@ -427,6 +447,25 @@ static int end_catching_up(struct copier *copier, const char *cursor, struct ins
     return may_cut ? link_coverage_cut(&copier->next.earlier, cursor) : 0;
 }
 
+static int note_read(struct copier *copier, const char *cursor)
+{
+    if (copier->batch.count > 0) {
+        return copier_set_text(&copier->batch_end, cursor);
+    }
+    // Events that are left out cause no transaction, or two directions would wake each other.
+    copier->next.report.skipped += copier->skipped;
+    copier->next.report.missed += copier->missed;
+    copier->skipped = copier->missed = 0;
+    return copier_set_text(&copier->next.cursor, cursor);
+}
+
+int copier_on_source_lost(struct copier *copier, const char *cursor)
+{
+    assert(copier->step == COPIER_COLLECT && !copier->obstacle.text[0]);
+    copier->carry.is_kept |= copier->carry.has_advanced;
+    return note_read(copier, cursor);
+}
+
 int copier_on_collected(struct copier *copier, const char *cursor, bool has_caught_up,
                         struct instant now)
 {
@@ -444,21 +483,14 @@ int copier_on_collected(struct copier *copier, const char *cursor, bool has_caug
     if (instant_reached(copier->routes_expire_at, now)) {
         copier_echo_forget_routes(copier);
     }
-    int err;
     if (copier->obstacle.text[0]) {
-        err = copier_set_text(&copier->batch_end, NULL);
-    } else if (copier->batch.count > 0) {
-        err = copier_set_text(&copier->batch_end, cursor);
-    } else {
-        // Events that are left out cause no transaction, or two directions would wake each other.
-        err = copier_set_text(&copier->next.cursor, cursor);
-        copier->next.report.skipped += copier->skipped;
-        copier->next.report.missed += copier->missed;
-        copier->skipped = copier->missed = 0;
-        if (has_caught_up) {
-            copier->next.stuck[0] = '\0';
-            note_working(copier);
-        }
+        int err = copier_set_text(&copier->batch_end, NULL);
+        return err != 0 ? err : choose_step(copier, now);
+    }
+    int err = note_read(copier, cursor);
+    if (has_caught_up && copier->batch.count == 0) {
+        copier->next.stuck[0] = '\0';
+        note_working(copier);
     }
     return err != 0 ? err : choose_step(copier, now);
 }
@@ -642,18 +674,29 @@ static void on_failed(struct copier *copier, const struct weir_produced *answer,
     copier_fail(copier, cli_status(answer->err), text, now);
 }
 
+static bool is_cut(int err)
+{
+    return err == WEIR_ERR_UNKNOWN || err == WEIR_ERR_TIMEOUT || err == WEIR_ERR_CLOSED ||
+           err == WEIR_ERR_IO;
+}
+
 // A large request may outlast its time limit or its connection. Other refusals say nothing about
 // the size, and neither does a limit that one copy exceeds.
 static bool may_be_too_large(int err, bool blames_copies)
 {
-    return err == WEIR_ERR_UNKNOWN || err == WEIR_ERR_TIMEOUT || err == WEIR_ERR_CLOSED ||
-           err == WEIR_ERR_IO || (err == WEIR_ERR_LIMIT && !blames_copies);
+    return is_cut(err) || (err == WEIR_ERR_LIMIT && !blames_copies);
 }
 
 int copier_on_answer(struct copier *copier, const struct weir_produced *answer, bool is_local,
                      struct instant now)
 {
     assert(copier->step == COPIER_SEND);
+    if (!copier->key[0] || !is_cut(answer->err)) {
+        // The node has used up the pieces. Copies from a remote source wait only for safe points.
+        bool awaits_source = answer->err == 0 && !copier->config.is_target_remote;
+        copier->carry.is_kept &= awaits_source;
+        copier->carry.has_advanced &= awaits_source;
+    }
     if (answer->err == 0 && !copier->batch.is_trial) {
         return on_stored(copier, copier->version + 1, now);
     }

@@ -21,12 +21,13 @@ enum copier_step {
     COPIER_READ_BOOKMARK, // at the source: copier_on_bookmark
     COPIER_REVIEW,        // a first run or a reset: copier_on_start_found, copier_accepts_finding,
                           // the counts in `review`, copier_on_twins, and copier_on_reviewed
-    COPIER_SUBSCRIBE,     // ask copier_accepts_finding; from `next.cursor`, with
+    COPIER_SUBSCRIBE,     // ask copier_accepts_finding; from copier_read_cursor, with
                           // copier_safe_point_events: copier_on_subscribed
     COPIER_COLLECT,       // ask copier_begin_probe. Wait for notices, but not beyond `until`:
                           // copier_on_event, _gone, _safe_point, _waiting, _caught_up and _probe,
-                          // and then copier_on_collected
-    COPIER_SEND,          // `parts` as a transaction, within `timeout_ms`: copier_on_answer
+                          // and then copier_on_collected, or copier_on_source_lost
+    COPIER_SEND,          // `parts` as a transaction, within `timeout_ms`, and resumable if it has
+                          // a `key`: perhaps copier_on_pieces_kept, and copier_on_answer
     COPIER_CHECK_RIGHTS,  // for the one chosen copy, which was denied: copier_on_rights_checked
     COPIER_MOVE_BOOKMARK, // ask copier_accepts_bookmark; to `stored.cursor`, unless the node lags:
                           // copier_on_bookmark_moved
@@ -98,6 +99,15 @@ struct copier_safety {
     size_t dense_copies; // so many further copies need dense points
 };
 
+// The work that outlasts a connection, because the line has carried a part of it.
+struct copier_carry {
+    bool is_kept;          // the batch and `next` belong to `version`, and are not read again
+    bool has_advanced;     // on the present connections
+    uint32_t idle_tries;   // failures since it last advanced
+    struct instant since;  // when it last advanced
+    uint64_t transactions; // counts the keys
+};
+
 struct copier_bookmark {
     const char *cursor;
     const char *patterns; // as in a position
@@ -124,6 +134,7 @@ struct copier {
     struct instant until;
     struct buffer parts; // struct weir_part
     uint32_t timeout_ms;
+    char key[LINK_RUN_SIZE + 24]; // may be empty
     int status;
 
     struct copier_config config;
@@ -133,6 +144,7 @@ struct copier {
     struct link_pace pace;
     struct copier_stall stall;
     struct copier_safety safety;
+    struct copier_carry carry;
     struct instant subscribed_at;  // INSTANT_NEVER: there is no subscription
     bool has_failed;               // since the link last worked
     char failure[LINK_STUCK_SIZE]; // the last of those failures
@@ -141,6 +153,7 @@ struct copier {
     uint64_t remarked;             // hash of the last text that may recur while it works
     bool has_told_loss;            // of the present target
     struct copier_review review;
+    uint32_t samples_cut; // how often in a row a review has failed to compare its samples
     char lag[LINK_STUCK_SIZE]; // empty unless the source's node has not reached the position
     struct instant lags_since; // INSTANT_NEVER: a node with a majority has reached it since
     bool checked_routes[COPIER_ROUTES_MAX]; // by a hash: the target had no twin of a sample
@@ -210,6 +223,10 @@ void copier_on_reviewed(struct copier *copier);
 bool copier_accepts_finding(struct copier *copier, const struct position_finding *finding,
                             struct instant now);
 
+// The cursor up to which the source has been read. With `carry.is_kept`, it may lie inside a
+// produce, so the source's node must have reached it.
+const char *copier_read_cursor(const struct copier *copier);
+
 // The subscription's option `safe_point_events`.
 uint64_t copier_safe_point_events(const struct copier *copier);
 
@@ -258,6 +275,12 @@ void copier_on_probe(struct copier *copier, const char *refusal, struct instant 
 // `cursor` covers exactly the notices so far. `has_caught_up`: one of them said so.
 int copier_on_collected(struct copier *copier, const char *cursor, bool has_caught_up,
                         struct instant now) MUST_CHECK;
+
+// The subscription has failed after the notices up to this cursor. Call copier_fail next.
+int copier_on_source_lost(struct copier *copier, const char *cursor) MUST_CHECK;
+
+// The target's node has confirmed further pieces of the transaction.
+void copier_on_pieces_kept(struct copier *copier);
 
 // If libweir has refused the parts, the answer has only `err` and `text`, and `is_local` is set.
 int copier_on_answer(struct copier *copier, const struct weir_produced *answer, bool is_local,

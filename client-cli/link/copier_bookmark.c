@@ -188,6 +188,10 @@ bool copier_accepts_finding(struct copier *copier, const struct position_finding
     if (finding->verdict == POSITION_REACHED) {
         return true;
     }
+    if (copier->carry.is_kept && copier->step == COPIER_SUBSCRIBE) {
+        copier_start_over(copier, now); // the position itself may be reached
+        return false;
+    }
     if (finding->verdict == POSITION_NODE_LAGS) {
         return accept_lag(copier, finding, now);
     }

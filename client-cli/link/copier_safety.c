@@ -22,7 +22,9 @@ uint64_t copier_safe_point_events(const struct copier *copier)
 
 void copier_safety_note_subscribed(struct copier *copier)
 {
-    copier->safety.are_dense = copier->safety.dense_copies > 0;
+    if (copier->batch.count == 0) { // kept copies have the points with which they were read
+        copier->safety.are_dense = copier->safety.dense_copies > 0;
+    }
 }
 
 bool copier_awaits_safe_point(const struct copier *copier)

@@ -25,6 +25,7 @@ void copier_on_connected(struct copier *copier, const struct link_cluster *sourc
         return;
     }
     if (strcmp(copier->target.id, target->id) != 0 || strcmp(copier->source.id, source->id) != 0) {
+        copier_carry_forget(copier);
         link_position_deinit(&copier->stored);
         (void)!copier_set_text(&copier->next.cursor, NULL);
         (void)!copier_set_text(&copier->bookmark, NULL);
@@ -310,6 +311,10 @@ int copier_on_position(struct copier *copier, uint64_t version, const struct wei
     }
     bool has_event = newest && newest->number > 0 && newest->number >= version;
     version = has_event ? newest->number : version;
+    if (copier_carry_fits(copier, version, has_event ? newest : NULL, time.now)) {
+        copier->step = COPIER_SUBSCRIBE;
+        return 0;
+    }
     bool starts_anew = version == 0 || copier_review_has_new_start(copier);
     copier->write_at = time.now;
     int err;

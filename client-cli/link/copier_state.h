@@ -18,6 +18,20 @@ void copier_stop(struct copier *copier, int status, const char *format, ...) PRI
 // Forgets the batch, and sets the step COPIER_CONNECT.
 void copier_start_over(struct copier *copier, struct instant at);
 
+// Sets the step COPIER_CONNECT after a failure, and keeps the work that the line has carried.
+void copier_carry_over(struct copier *copier, struct instant at);
+
+// Notes a failure of the present step. Returns whether the line has made progress before it.
+bool copier_carry_note_failure(struct copier *copier, struct instant now);
+
+// Whether the kept work goes on from this position, which is as in copier_on_position. If not, it
+// is forgotten.
+bool copier_carry_fits(struct copier *copier, uint64_t version, const struct weir_event *newest,
+                       struct instant now);
+
+// Forgets the batch, and the place up to which the source was read.
+void copier_carry_forget(struct copier *copier);
+
 // An interval of the link: `usual_ms`, or less if the heartbeat is shorter.
 struct duration copier_interval(const struct copier *copier, int64_t usual_ms);
 

@@ -23,6 +23,7 @@ enum {
     PINGS_PER_HEARTBEAT = 5,
     PING_DELAY_MS = 5000,
     TARGET_CHECK_MS = 2000,
+    TARGET_SILENCE_MS = 60000, // a node says each second that a large request is arriving
     NOTICES_MAX = 16000, // collecting ends at the first safe point after so many
 };
 
@@ -61,7 +62,9 @@ static int connect_ends(struct direction *direction)
         first_end_miss(&direction->first_end);
         return report_failure(direction, &direction->source, outcome);
     }
-    direction->target.first++; // not after a failure of the source, which could skip an address
+    // Not after a failure of the source, which could skip an address. A node keeps its own pieces.
+    const struct copier_carry *carry = &direction->copier.carry;
+    direction->target.first += !carry->is_kept || carry->idle_tries > 1;
     outcome = link_end_open(&direction->target);
     if (outcome != 0) {
         return report_failure(direction, &direction->target, outcome);
@@ -165,15 +168,15 @@ static int write_bookmark(struct direction *direction, const char *cursor)
 }
 
 // Checks the position up to which events count as copied.
-static int check_position(struct direction *direction, struct position_finding *finding_out)
+static int check_position(struct direction *direction, const char *cursor,
+                          struct position_finding *finding_out)
 {
-    const struct link_position *next = &direction->copier.next;
     char *raised;
-    if (link_coverage_raise(&next->earlier, next->cursor, &raised) != 0) {
+    if (link_coverage_raise(&direction->copier.next.earlier, cursor, &raised) != 0) {
         return ERR_MEMORY;
     }
-    const char *cursor = raised ? raised : next->cursor;
-    int outcome = link_end_check_position(&direction->source, cursor, finding_out);
+    int outcome =
+        link_end_check_position(&direction->source, raised ? raised : cursor, finding_out);
     free(raised);
     return outcome;
 }
@@ -182,7 +185,7 @@ static int move_bookmark(struct direction *direction)
 {
     struct copier *copier = &direction->copier;
     struct position_finding finding = {.verdict = POSITION_REACHED};
-    int outcome = copier->lag[0] ? check_position(direction, &finding) : 0;
+    int outcome = copier->lag[0] ? check_position(direction, copier->next.cursor, &finding) : 0;
     if (outcome == 0 && !copier_accepts_finding(copier, &finding, clock_now())) {
         return 0;
     }
@@ -218,7 +221,8 @@ static int subscribe_source(struct direction *direction)
     struct link_end *source = &direction->source;
     struct position_finding finding;
     first_end_deinit(&direction->first_end); // the copier has its cursor
-    int outcome = check_position(direction, &finding);
+    const char *start = copier_read_cursor(copier);
+    int outcome = check_position(direction, start, &finding);
     if (outcome != 0) {
         return report_failure(direction, source, outcome);
     }
@@ -230,7 +234,8 @@ static int subscribe_source(struct direction *direction)
         .patterns_count = copier->config.patterns_count,
         .order = direction->config->subscribe.order,
         .start = WEIR_START_CURSOR,
-        .start_cursor = copier->next.cursor,
+        .start_cursor = start,
+        .after = copier->carry.is_kept ? start : NULL,
         .safe_point_events = copier_safe_point_events(copier),
     };
     const char *cursor = NULL;
@@ -311,6 +316,17 @@ static int take_event(struct direction *direction, const struct weir_event *even
     return outcome != 0 ? outcome : copier_on_event(copier, event, original, utc_ms);
 }
 
+static int lose_source(struct direction *direction, int outcome)
+{
+    struct link_end *source = &direction->source;
+    const char *cursor;
+    if (weir_resume_cursor(source->weir, source->subscription, &cursor) == 0 &&
+        copier_on_source_lost(&direction->copier, cursor) != 0) {
+        return ERR_MEMORY;
+    }
+    return report_failure(direction, source, outcome);
+}
+
 // Waits for the first notice, and then takes only those that have arrived, up to a safe point.
 static int collect_notices(struct direction *direction)
 {
@@ -355,7 +371,7 @@ static int collect_notices(struct direction *direction)
     if (outcome == 0 || outcome == WEIR_LATE) {
         outcome = link_end_read_cursor(&direction->source, &cursor);
     }
-    return outcome != 0 ? report_failure(direction, &direction->source, outcome)
+    return outcome != 0 ? lose_source(direction, outcome)
                         : copier_on_collected(copier, cursor, has_caught_up, clock_now());
 }
 
@@ -364,7 +380,10 @@ static int send_parts(struct direction *direction)
     struct copier *copier = &direction->copier;
     struct weir *weir = direction->target.weir;
     const struct weir_produce_options options = {.size = sizeof options,
-                                                 .timeout_ms = copier->timeout_ms};
+                                                 .timeout_ms = copier->timeout_ms,
+                                                 .key = copier->key[0] ? copier->key : NULL,
+                                                 .is_resumable = copier->key[0] != '\0'};
+    uint64_t resumed_bytes = weir_resumed_bytes(weir);
     const struct weir_part *parts = (const void *)copier->parts.data;
     struct weir_produced answer = {0};
     uint64_t ticket = 0;
@@ -376,6 +395,9 @@ static int send_parts(struct direction *direction)
     if (outcome != 0) {
         answer = (struct weir_produced){.err = outcome < 0 ? outcome : WEIR_ERR_UNKNOWN,
                                         .text = weir_reason_text(weir)};
+    }
+    if (weir_resumed_bytes(weir) > resumed_bytes) {
+        copier_on_pieces_kept(copier);
     }
     return copier_on_answer(copier, &answer, err != 0, clock_now());
 }
@@ -461,7 +483,7 @@ int direction_run(const struct direction_config *config)
     direction.source.options = config->source;
     direction.source.silence_ms = source_silence_ms(config);
     direction.target.options = config->target;
-    direction.target.silence_ms = INT32_MAX; // each request has its own time limit
+    direction.target.silence_ms = TARGET_SILENCE_MS;
     direction.rights = (struct link_rights){
         .source = &direction.source, .target = &direction.target, .copier = &direction.copier};
     snprintf(direction.bookmark, sizeof direction.bookmark, LINK_BOOKMARK_PREFIX "%s",

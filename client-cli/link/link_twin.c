@@ -15,7 +15,8 @@
 #include "proto/text/calendar.h"
 
 enum {
-    NEWEST_EVENTS = 1000,
+    NEWEST_EVENTS = 1000, // an eighth of it after each failure, until the line carries them
+    CUTS_MAX = 3,
     NEWEST_BYTES_MAX = 1024 * 1024,
     COPIES_MAX = 32,
     ORIGINALS_MAX = 16,
@@ -114,7 +115,7 @@ static int take_samples(struct link_end *end, struct samples *samples)
         .patterns = samples->copier->config.patterns,
         .patterns_count = samples->copier->config.patterns_count,
         .start = WEIR_START_LAST,
-        .start_last = NEWEST_EVENTS,
+        .start_last = NEWEST_EVENTS >> (3 * samples->copier->samples_cut),
     };
     int outcome = link_scan_events(end, options, visit_newest, samples);
     return outcome == WEIR_ERR_DENIED ? 0 : outcome;
@@ -153,6 +154,7 @@ int link_twin_compare_ends(struct link_end *source, struct link_end *target, str
             }
         }
     }
+    copier->samples_cut = outcome == 0 ? 0 : copier->samples_cut + (copier->samples_cut < CUTS_MAX);
     free(samples);
     return outcome;
 }

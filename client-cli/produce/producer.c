@@ -189,6 +189,7 @@ int producer_add(struct producer *producer, const struct weir_draft *drafts, siz
         .due_ms = options->due_ms,
         .delay_ms = options->delay_ms,
         .timeout_ms = options->timeout_ms > 0 ? options->timeout_ms : WEIR_TIMEOUT_NEVER,
+        .is_separate = options->is_stream && !options->is_import,
     };
     if (number > 0 && options->renumbers) {
         how.expect = WEIR_EXPECT_ANY;

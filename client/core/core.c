@@ -94,6 +94,7 @@ void core_free(struct core *core)
     buffer_deinit(&core->scratch);
     buffer_deinit(&core->early);
     buffer_deinit(&core->held);
+    buffer_deinit(&core->resumable.frame);
     pending_deinit(&core->produces);
     pending_deinit(&core->others);
     free(core);
@@ -135,6 +136,11 @@ void core_fail(struct core *core, int err, const char *text)
         core->err = reason_set(&core->reason, err, "%s", text);
         core->is_closing = true;
     }
+}
+
+void core_end_input(struct core *core)
+{
+    incoming_mend_last(&core->incoming);
 }
 
 struct bytes core_output(const struct core *core)
@@ -298,6 +304,7 @@ int core_produce(struct core *core, const struct batch *batch,
     if (options) {
         request.produce.after = options->after;
         request.produce.last_id = options->last_id;
+        request.produce.is_separate = options->is_separate;
         request.produce.replicas = options->replicas;
         request.produce.replicas_timeout_ms = options->replicas_timeout_ms;
     }

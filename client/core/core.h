@@ -76,6 +76,9 @@ int core_feed(struct core *core, struct bytes bytes, struct instant now) MUST_CH
 // then core_next returns `err` (ERR_CLOSED, ERR_IO, ...) and core_reason the text.
 void core_fail(struct core *core, int err, const char *text);
 
+// Nothing more is received. The whole events of an unfinished delivery are still handed out.
+void core_end_input(struct core *core);
+
 // What waits to be sent, and how much of it was.
 struct bytes core_output(const struct core *core);
 void core_sent(struct core *core, size_t length);
@@ -137,6 +140,7 @@ struct produce_options {
     uint32_t replicas; // answered when so many nodes hold it durably, this one included: 1
     uint32_t replicas_timeout_ms; // then it is answered anyway, with REMARK_REPLICAS_LATE: 5 s
     struct last_id last_id;
+    bool is_separate; // as in struct request_produce
 };
 
 // `options` NULL: the defaults. The answer's nodes_durable says how many nodes are known to hold
@@ -147,6 +151,15 @@ int core_produce(struct core *core, const struct batch *batch,
 // A produce with conditions. Its notice keeps its place among those of the plain produces.
 int core_produce_numbered(struct core *core, const struct request_numbered *numbered,
                           uint64_t tag) MUST_CHECK;
+
+// The same in pieces, without those that the node has kept from an earlier connection. While
+// core_is_resuming, a further produce would overtake it.
+int core_produce_resumable(struct core *core, const struct request_numbered *numbered,
+                           uint64_t tag) MUST_CHECK;
+bool core_is_resuming(const struct core *core);
+
+// The bytes of pieces that the node has confirmed on this connection.
+uint64_t core_resumed_bytes(const struct core *core);
 
 // GET, LAST, NEIGHBOR, NAMESPACES, STATUS, CLUSTER, PING: request->id is set here. CLUSTER is
 // answered when what was asked for is done, which may take as long as other nodes do.

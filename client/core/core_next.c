@@ -266,6 +266,10 @@ static int on_produce_reply(struct core *core, struct pending_request *request,
         notice->reply.kind != REPLY_ERROR) {
         return protocol_error(core, "a reply of the wrong kind");
     }
+    if (core_is_resuming(core) && request->id == core->resumable.id) {
+        int err = core_send_whole(core);
+        return err != 0 ? err : QUIET;
+    }
     if (request == pending_first(&core->produces)) {
         return on_produced(core, notice);
     }
@@ -303,7 +307,8 @@ static int on_message(struct core *core, struct bytes message, struct notice *no
 {
     int outcome = decode_reply(core, message, &notice->reply);
     if (outcome == MESSAGE_UNKNOWN_KIND) {
-        return QUIET; // of a later version
+        outcome = core_take_held(core, message); // or it is of a later version
+        return outcome < 0 ? outcome : QUIET;
     }
     if (outcome != 0) {
         return outcome;
@@ -447,7 +452,7 @@ static int take_urgent(struct core *core, struct notice *notice)
         struct reply reply;
         struct reason ignored;
         outcome = reply_decode(message, &reply, &ignored);
-        if (outcome == 0 && is_urgent(core, &reply)) {
+        if (outcome == MESSAGE_UNKNOWN_KIND || (outcome == 0 && is_urgent(core, &reply))) {
             outcome = on_message(core, message, notice);
         } else if (core->stash.bytes + message.length > stash_bytes_max(core)) {
             return protocol_error(core, "more events than its credit allows");

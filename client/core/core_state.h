@@ -7,6 +7,14 @@
 #include "client/core/pending.h"
 #include "client/core/stash.h"
 
+// The last request that was sent in pieces.
+struct resumable {
+    uint64_t id;
+    struct buffer frame;      // until the node has said how much of it to send
+    uint32_t held;            // by the node
+    uint64_t confirmed_bytes; // of all such requests
+};
+
 struct core {
     struct incoming incoming;
     struct buffer out;
@@ -14,6 +22,7 @@ struct core {
     uint64_t id_last;
     struct pending produces; // in order
     struct pending others;
+    struct resumable resumable;
     struct client_subscription *subscriptions;
     bool is_ready;
     uint64_t data_bytes_max;
@@ -45,3 +54,9 @@ struct client_subscription *core_subscription(const struct core *core, uint64_t 
 
 // Queues a request that has no answer of its own. ERR_MEMORY, or the core's error.
 int core_append(struct core *core, const struct request *request) MUST_CHECK;
+
+// Takes a message of a kind that no reply has. PIECE_OTHER_KIND, ERR_INVALID, ERR_MEMORY.
+int core_take_held(struct core *core, struct bytes message) MUST_CHECK;
+
+// Queues the resumable request as one frame, because the node keeps no pieces. ERR_MEMORY.
+int core_send_whole(struct core *core) MUST_CHECK;

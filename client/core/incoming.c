@@ -11,6 +11,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/wire/frame.h"
+#include "proto/wire/torn_delivery.h"
 
 void incoming_deinit(struct incoming *incoming)
 {
@@ -103,4 +104,17 @@ int incoming_next(struct incoming *incoming, struct bytes *message_out)
         incoming->start = incoming->end - rest.length;
     }
     return outcome;
+}
+
+void incoming_mend_last(struct incoming *incoming)
+{
+    struct incoming rest = *incoming;
+    struct bytes message;
+    int outcome;
+    while ((outcome = incoming_next(&rest, &message)) == 0) {
+    }
+    if (outcome == FRAME_INCOMPLETE && rest.start < rest.end) {
+        incoming->end =
+            rest.start + torn_delivery_mend(rest.data + rest.start, rest.end - rest.start);
+    }
 }

@@ -28,6 +28,9 @@ int incoming_space(struct incoming *incoming, uint8_t **space_out, size_t *lengt
 // `length` bytes were written into that room.
 void incoming_add(struct incoming *incoming, size_t length);
 
+// Nothing more is received: makes an unfinished delivery whole, or drops the unfinished frame.
+void incoming_mend_last(struct incoming *incoming);
+
 // Drops what is there.
 void incoming_clear(struct incoming *incoming);
 

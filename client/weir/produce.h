@@ -157,6 +157,15 @@ struct weir_produce_options {
     // limit.
     uint64_t due_ms; // UTC
     uint64_t delay_ms;
+
+    // With conditions, for a line that may not carry the whole request: it is sent in pieces, and
+    // another attempt at the same node goes on where the last one was cut. So does the same call of
+    // a new client, if it has a key or a producer. That costs a round trip.
+    uint64_t is_resumable; // 0 or 1
+
+    // Without conditions: each event counts as a produce of its own, although many share a request.
+    // So other nodes, links and projections need not wait for all of them.
+    uint64_t is_separate; // 0 or 1
 };
 
 // Gives a client of weir_new the random bytes from which it makes keys, for example from
@@ -187,6 +196,10 @@ WEIR_API void weir_flush(struct weir *weir);
 
 // How many events have no result yet, or one that was not handed out yet.
 WEIR_API uint64_t weir_pending(const struct weir *weir);
+
+// How many bytes of resumable requests the nodes have confirmed to this client. If it has grown, an
+// attempt without a result has made progress.
+WEIR_API uint64_t weir_resumed_bytes(const struct weir *weir);
 
 // The maximum size of the data of one event, as the node last announced it; before that, 1 MiB.
 WEIR_API uint64_t weir_data_bytes_max(const struct weir *weir);

@@ -98,6 +98,7 @@ struct request_produce {
     uint32_t replicas;   // answered when so many nodes hold it durably, this one included; 0: 1
     uint32_t replicas_timeout_ms; // then it is answered anyway; 0: the default (5 s)
     struct last_id last_id;
+    bool is_separate; // each event counts as a produce of its own
 };
 
 struct request_numbered {

@@ -34,7 +34,10 @@ uint32_t unpack_produce_tail(struct unpack *unpack, uint32_t more, struct reques
     if (more >= 3) {
         produce->last_id = unpack_last_id(unpack);
     }
-    return more < 3 ? more : 3;
+    if (more >= 4) {
+        produce->is_separate = unpack_bool(unpack, "separate");
+    }
+    return more < 4 ? more : 4;
 }
 
 uint32_t unpack_numbered_tail(struct unpack *unpack, uint32_t more,

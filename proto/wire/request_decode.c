@@ -264,6 +264,7 @@ static void unpack_produce(struct unpack *unpack, struct request_produce *produc
     produce->replicas = 0;
     produce->replicas_timeout_ms = 0;
     produce->last_id = (struct last_id){0};
+    produce->is_separate = false;
 }
 
 static void unpack_numbered(struct unpack *unpack, struct request_numbered *numbered)

@@ -152,8 +152,8 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
 // Elements behind the events of a produce.
 static uint32_t produce_tail_elements(const struct request_produce *produce)
 {
-    if (!event_id_is_none(produce->last_id.id)) {
-        return 3;
+    if (produce->is_separate || !event_id_is_none(produce->last_id.id)) {
+        return produce->is_separate ? 4 : 3;
     }
     if (produce->replicas_timeout_ms > 0) {
         return 2;
@@ -173,6 +173,9 @@ static void pack_produce_tail(struct pack *pack, const struct request_produce *p
     if (elements >= 3) {
         pack_last_id(pack, &produce->last_id);
     }
+    if (elements >= 4) {
+        pack_bool(pack, true);
+    }
 }
 
 // An integer's length in the shortest form of msgpack, for numbers below 2^32.
@@ -189,7 +192,7 @@ static size_t produce_tail_length(const struct request_produce *produce)
     uint32_t elements = produce_tail_elements(produce);
     return (elements >= 1 ? number_length(produce->replicas) : 0) +
            (elements >= 2 ? number_length(produce->replicas_timeout_ms) : 0) +
-           (elements >= 3 ? 2 + LAST_ID_LENGTH : 0);
+           (elements >= 3 ? 2 + LAST_ID_LENGTH : 0) + (elements >= 4);
 }
 
 static void pack_produce_head(struct pack *pack, const struct request *request, struct buffer *out,

@@ -15,8 +15,10 @@
 #include "proto/base/list.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
+#include "proto/wire/piece.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/output.h"
+#include "server/frontend/piece_table.h"
 #include "server/session/access/access.h"
 #include "server/session/access/token_limit.h"
 #include "server/session/produce/refusals.h"
@@ -39,6 +41,14 @@ enum {
 
 static const char NOT_WEIR[] = "not the weir protocol";
 static const char NO_TLS[] = "the client uses TLS: set tls_certificate_file and tls_key_file";
+
+// The request whose pieces a connection sends.
+struct resumed_request {
+    uint64_t id; // 0: none
+    struct piece_key key;
+    uint32_t offset;     // of the next piece
+    struct buffer whole; // after the last piece, until the session takes it
+};
 
 struct native {
     struct frontend frontend;
@@ -63,6 +73,8 @@ struct native {
     size_t half_length; // of what is here
     bool is_ending;     // a frame was refused: nothing more is taken
     struct instant ends_by;
+    struct piece_table *pieces; // may be NULL
+    struct resumed_request resumed;
     int failure; // the connection ends with it
 };
 
@@ -91,6 +103,8 @@ static int native_open(const struct frontend_config *config, struct frontend **f
     native->no_place = config->no_place;
     native->take_reserved_place = config->take_reserved_place;
     native->owner = config->owner;
+    const struct native_settings *settings = config->settings;
+    native->pieces = settings ? settings->pieces : NULL;
     // The token comes with the hello.
     int err = frontend_open_session(config, PROTOCOL_NATIVE, bytes_of(NULL, 0), &native->session);
     if (err) {
@@ -108,6 +122,7 @@ static void native_close(struct frontend *frontend)
     session_close(native->session);
     token_place_leave(&frontend->place);
     output_deinit(&native->output);
+    buffer_deinit(&native->resumed.whole);
     free(native);
 }
 
@@ -351,6 +366,7 @@ static int take_hello(struct native *native, const struct request *request)
     native->had_access = session_denial(native->session) == NULL;
     item.head.hello.tells_seals &= native->had_access;
     native->wants_progress = (hello->features & FEATURE_PROGRESS) != 0;
+    native->resumed.key.token = hash128(hello->token);
     native->has_hello = true;
     native->failure = send_item(native, &item);
     return native->failure;
@@ -386,6 +402,77 @@ static void record_refusal(const struct native *native, const struct request *re
     }
 }
 
+static int tell_held(struct native *native)
+{
+    const struct resumed_request *resumed = &native->resumed;
+    const struct piece_message held = {PIECE_HELD, resumed->id, .length = resumed->offset};
+    struct buffer *buffer = output_begin(&native->output, HEAD_BYTES_MAX);
+    int err = buffer ? piece_encode(&held, buffer) : ERR_MEMORY;
+    return err ? err : output_commit(&native->output);
+}
+
+// After a refusal the client sends the whole request, whose answer has any better reason.
+static int take_resume(struct native *native, const struct piece_message *piece, struct instant now)
+{
+    struct resumed_request *resumed = &native->resumed;
+    resumed->key.message = piece->hash;
+    resumed->key.length = piece->length;
+    bool is_kept = native->pieces && !native->no_place && !session_denial(native->session) &&
+                   native->output.bytes < OUTPUT_BATCH_BYTES &&
+                   piece_table_resume(native->pieces, &resumed->key, now, &resumed->offset) == 0;
+    resumed->id = is_kept ? piece->id : 0;
+    return is_kept ? tell_held(native)
+                   : session_refuse(native->session, piece->id, WIRE_BUSY,
+                                    "this node has no room for pieces: send the whole request");
+}
+
+static int take_resumed(struct native *native, struct instant now)
+{
+    struct resumed_request *resumed = &native->resumed;
+    struct bytes message = buffer_bytes(&resumed->whole);
+    const struct hash128 hash = hash128(message);
+    struct request request;
+    struct reason reason;
+    if (!hash128_equal(&hash, &resumed->key.message) ||
+        request_decode(message, &request, &reason) != 0 || request.kind != REQUEST_NUMBERED) {
+        return end_with(native, resumed->id, WIRE_MALFORMED, ERR_INVALID,
+                        "the pieces are not the numbered request that was announced");
+    }
+    request.id = resumed->id;
+    int outcome = take_request(native, &request, now);
+    if (outcome != SESSION_SATURATED) {
+        buffer_deinit(&resumed->whole);
+        resumed->id = 0;
+    }
+    return outcome;
+}
+
+// A last piece that finds the session saturated comes again.
+static int take_piece(struct native *native, const struct piece_message *piece, struct instant now)
+{
+    struct resumed_request *resumed = &native->resumed;
+    if (resumed->whole.data) {
+        return take_resumed(native, now);
+    }
+    if (piece->kind == PIECE_RESUME && piece->length > 0) {
+        return take_resume(native, piece, now);
+    }
+    if (piece->kind != PIECE_BYTES || piece->id != resumed->id ||
+        piece->bytes.length > resumed->key.length - resumed->offset) {
+        return end_with(native, piece->id, WIRE_MALFORMED, ERR_INVALID,
+                        "a piece belongs to no request that was announced");
+    }
+    if (piece_table_add(native->pieces, &resumed->key, resumed->offset, piece->bytes, now,
+                        &resumed->whole) != 0) {
+        return end_with(native, 0, WIRE_BUSY, ERR_BUSY, "the earlier pieces of a request are gone");
+    }
+    resumed->offset += (uint32_t)piece->bytes.length;
+    if (resumed->whole.data) {
+        return take_resumed(native, now);
+    }
+    return native->output.bytes == 0 ? tell_held(native) : 0;
+}
+
 // 0, SESSION_SATURATED: not taken; negative: the connection ends.
 static int take_message(struct native *native, struct bytes message, struct instant now)
 {
@@ -395,6 +482,14 @@ static int take_message(struct native *native, struct bytes message, struct inst
     int outcome = request_decode(message, &request, &reason);
     if (outcome == 0) {
         return take_request(native, &request, now);
+    }
+    if (outcome == MESSAGE_UNKNOWN_KIND && native->has_hello) {
+        struct piece_message piece;
+        int as_piece = piece_decode(message, &piece, &reason);
+        if (as_piece == 0) {
+            return take_piece(native, &piece, now);
+        }
+        outcome = as_piece < 0 ? as_piece : outcome;
     }
     bool is_bearable =
         outcome == MESSAGE_UNKNOWN_KIND || outcome == ERR_LIMIT || outcome == ERR_UNSUPPORTED;

@@ -293,11 +293,12 @@ static int builder_add_runs(struct builder *builder, struct append *append)
         int result = 0;
         assert(run.count > 0 && run.count <= CHUNK_EVENTS_MAX && run.count <= left);
         if (builder->count > 0 && !run_fits(builder, run)) {
-            result = builder_close_chunk(builder, i == 0 ? 0 : left);
+            result = builder_close_chunk(builder, i == 0 || append->is_separate ? 0 : left);
         }
         left -= run.count;
         if (result == 0) {
-            result = run.compressed_length > 0 ? builder_add_compressed(builder, run, at, left)
+            uint32_t open = append->is_separate ? 0 : left;
+            result = run.compressed_length > 0 ? builder_add_compressed(builder, run, at, open)
                                                : builder_add_plain(builder, run, at);
         }
         if (result != 0) {

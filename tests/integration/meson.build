@@ -143,6 +143,7 @@ integration_tests = {
     'follower_views': 120,
     'followers': 180,
     'link': 720,
+    'link_bad_lines': 480,
     'link_losses': 480,
     'link_needs': 480,
     'link_safe_points': 480,

@@ -84,6 +84,7 @@ unit_tests += {
       'protocol_values',
       'reply',
       'request',
+      'torn_delivery',
       'unpack',
     ],
     'sources': files(
@@ -127,6 +128,7 @@ unit_tests += {
       'frontend/native',
       'frontend/native_bad_input',
       'frontend/output',
+      'frontend/piece_table',
       'session/audit',
       'session/cause_wait',
       'session/page_read',

@@ -78,6 +78,7 @@ static struct produce *produce_new(struct session *session, const struct request
                 .bytes = bytes_of(bytes, length),
                 .runs = (const struct append_run *)(const void *)runs,
                 .runs_count = runs_count,
+                .is_separate = request->produce.is_separate && !draft->is_system,
                 .events = request->produce.events_count,
                 .is_pipeline_refused =
                     session->is_unpipelined ? NULL : &session->is_pipeline_refused,

@@ -231,7 +231,7 @@ int world_step(struct world *world, struct process *process)
         copier_on_reviewed(copier);
         return 0;
     case COPIER_SUBSCRIBE:
-        parse_cursor(world, copier->next.cursor, process->read);
+        parse_cursor(world, copier_read_cursor(copier), process->read);
         world_format_cursor(process->read, cursor);
         process->is_dense = copier_safe_point_events(copier) == 1;
         return copier_on_subscribed(copier, cursor, world->now);

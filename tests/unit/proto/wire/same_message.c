@@ -1,5 +1,4 @@
-// Field by field, so that a failure names the field; what a kind of message, of start or of end
-// does not use is not looked at.
+// Field by field, so that a failure names the field. Fields that a kind does not use are ignored.
 
 #include <check.h>
 
@@ -253,6 +252,7 @@ static void assert_same_produce_request(const struct request *a, const struct re
     ck_assert_uint_eq(a->produce.replicas, b->produce.replicas);
     ck_assert_uint_eq(a->produce.replicas_timeout_ms, b->produce.replicas_timeout_ms);
     assert_same_last_id(&a->produce.last_id, &b->produce.last_id);
+    ck_assert(a->produce.is_separate == b->produce.is_separate);
 }
 
 static void assert_same_cluster_request(const struct request *a, const struct request *b)

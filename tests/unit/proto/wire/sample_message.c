@@ -258,6 +258,7 @@ static void sample_produce(struct sample *sample, struct request_produce *produc
         .replicas = toss(sample) ? number32(sample) : 0,
         .replicas_timeout_ms = toss(sample) ? number32(sample) : 0,
         .last_id = last_id(sample),
+        .is_separate = toss(sample),
     };
 }
 

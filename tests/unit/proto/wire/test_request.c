@@ -150,8 +150,8 @@ END_TEST
 static size_t optional_elements(struct bytes message)
 {
     switch (message.data[1]) {
-    case REQUEST_PRODUCE: // replicas, their timeout, last id
-        return 3;
+    case REQUEST_PRODUCE: // replicas, their timeout, last id, separate
+        return 4;
     case REQUEST_NUMBERED: // steps, last id
     case REQUEST_ATTACH:   // client, rights
     case REQUEST_TAKE:     // events per key, bytes at most

@@ -1,0 +1,80 @@
+// The pieces of requests: who finds them again, and who may take their room.
+
+#include "server/frontend/piece_table.h"
+#include "tests/unit/check_main.h"
+
+enum { NO_ROOM = -1 };
+
+static const struct piece_key FIRST = {.message = {{1}}, .length = 6};
+
+static struct instant at_ms(int64_t ms)
+{
+    return (struct instant){duration_ms(ms).ns};
+}
+
+static int64_t resume(struct piece_table *table, struct piece_key key, int64_t ms)
+{
+    uint32_t held;
+    return piece_table_resume(table, &key, at_ms(ms), &held) == 0 ? (int64_t)held : NO_ROOM;
+}
+
+static int add(struct piece_table *table, uint32_t offset, const char *text, struct buffer *whole)
+{
+    return piece_table_add(table, &FIRST, offset, bytes_of_text(text), at_ms(1), whole);
+}
+
+START_TEST(the_pieces_of_two_connections_make_one_request)
+{
+    struct piece_table *table = piece_table_new(100);
+    struct buffer whole = {0};
+    ck_assert_int_eq(resume(table, FIRST, 0), 0);
+    ck_assert_int_eq(add(table, 0, "ab", &whole), 0);
+    ck_assert_int_eq(add(table, 3, "d", &whole), ERR_NOT_FOUND);
+    ck_assert_int_eq(add(table, 1, "bcd", &whole), 0);
+    ck_assert_int_eq(add(table, 2, "c", &whole), 0);
+    ck_assert_int_eq(resume(table, FIRST, 1), 4);
+    struct piece_key of_another_token = FIRST;
+    of_another_token.token.bytes[0] = 1;
+    ck_assert_int_eq(resume(table, of_another_token, 1), 0);
+    ck_assert_ptr_null(whole.data);
+    ck_assert_int_eq(add(table, 4, "ef", &whole), 0);
+    ck_assert(bytes_equal(buffer_bytes(&whole), bytes_of_text("abcdef")));
+    buffer_deinit(&whole);
+    ck_assert_int_eq(add(table, 4, "ef", &whole), ERR_NOT_FOUND);
+    piece_table_free(table);
+}
+END_TEST
+
+START_TEST(only_an_idle_request_gives_way)
+{
+    struct piece_table *table = piece_table_new(5);
+    const struct piece_key second = {.length = 1};
+    struct buffer whole = {0};
+    ck_assert_int_eq(resume(table, FIRST, 0), 0); // alone, it may exceed the table
+    ck_assert_int_eq(add(table, 0, "ab", &whole), 0);
+    ck_assert_int_eq(resume(table, second, PIECE_TABLE_IDLE_MS), NO_ROOM);
+    ck_assert_int_eq(resume(table, second, PIECE_TABLE_IDLE_MS + 1), 0);
+    ck_assert_int_eq(add(table, 2, "c", &whole), ERR_NOT_FOUND);
+    piece_table_free(table);
+}
+END_TEST
+
+START_TEST(the_number_of_requests_is_bounded)
+{
+    struct piece_table *table = piece_table_new(SIZE_MAX / 2);
+    for (uint32_t length = 1; length <= PIECE_TABLE_REQUESTS_MAX; length++) {
+        ck_assert_int_eq(resume(table, (struct piece_key){.length = length}, 0), 0);
+    }
+    ck_assert_int_eq(resume(table, FIRST, 0), NO_ROOM);
+    piece_table_free(table);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("server/piece_table");
+    suite_add(suite, the_pieces_of_two_connections_make_one_request);
+    suite_add(suite, only_an_idle_request_gives_way);
+    suite_add(suite, the_number_of_requests_is_bounded);
+    return check_main(suite);
+}
