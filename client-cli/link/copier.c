@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <inttypes.h>
+#include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -25,7 +26,6 @@ enum {
     RECONNECT_MS = 100,
     PAUSE_MAX_MS = 60000,
     BOOKMARK_MS = 60000,
-    TRIM_EVERY = 100, // positions
     NAME_SHOWN_SIZE = 96,
     SETBACKS_TO_REPORT = 3,
 };
@@ -63,6 +63,7 @@ void copier_deinit(struct copier *copier)
     free(copier->sent_cursor);
     buffer_deinit(&copier->sent_json);
     free(copier->bookmark);
+    free(copier->halt.cursor);
     version_vector_deinit(&copier->review.start);
 }
 
@@ -118,18 +119,38 @@ void copier_fail(struct copier *copier, int status, const char *text, struct ins
     }
     if (copier_carry_note_failure(copier, now)) {
         forget_setbacks(copier);
+        copier->fails_since = now;
     } else {
         note_setback(copier, text);
     }
+    copier->fails_since = copier->has_failed ? copier->fails_since : now;
+    copier->failed_at = now;
     copier->has_failed = true;
     copier_carry_over(copier, instant_add(now, link_pace_next_pause(&copier->pace, max)));
+}
+
+void copier_refuse(struct copier *copier, struct instant now, const char *format, ...)
+{
+    char text[COPIER_TEXT_SIZE];
+    va_list arguments;
+    va_start(arguments, format);
+    message_format_list(text, sizeof text, format, arguments);
+    va_end(arguments);
+    copier_carry_forget(copier);
+    (void)!copier_set_text(&copier->bookmark, NULL); // the next try reads it before it copies
+    copier->bookmark_at = now;
+    if (copier->step == COPIER_MOVE_BOOKMARK) { // heartbeats go on, and must not look well
+        message_format(copier->next.stuck, sizeof copier->next.stuck, "%s", text);
+        utf8_clean(copier->next.stuck);
+    }
+    copier_fail(copier, STATUS_FAILURE, text, now);
 }
 
 // --- The next step -----------------------------------------------------------------------------
 
 static size_t position_parts_count(const struct copier *copier)
 {
-    return copier->version % TRIM_EVERY == 0 ? 2 : 1;
+    return copier->version % LINK_POSITIONS_PER_TRIM == 0 ? 2 : 1;
 }
 
 static int append_position_parts(struct copier *copier)
@@ -498,6 +519,14 @@ int copier_on_collected(struct copier *copier, const char *cursor, bool has_caug
 int copier_on_bookmark_moved(struct copier *copier, const char *failure, struct instant now)
 {
     assert(copier->step == COPIER_MOVE_BOOKMARK);
+    if (failure && copier->halt.is_recorded && !copier->config.is_reset) {
+        copier_refuse(copier, now, "%s", failure);
+        return 0;
+    }
+    if (!failure) {
+        copier_halt_clear(copier);
+        copier->owns_bookmark = true;
+    }
     copier->bookmark_at = instant_add(now, copier_interval(copier, BOOKMARK_MS));
     if (failure && copier->config.is_reset) {
         copier_stop(copier, STATUS_FAILURE,

@@ -32,7 +32,7 @@ enum copier_step {
     COPIER_MOVE_BOOKMARK, // ask copier_accepts_bookmark; to `stored.cursor`, unless the node lags:
                           // copier_on_bookmark_moved
     COPIER_HALT_BOOKMARK, // ask the same; to the beginning: copier_on_bookmark_halted
-    COPIER_STOP,          // with the exit status `status`
+    COPIER_STOP,          // with the exit status `status`: a reset, or --on-gone fail
 };
 
 enum copier_tone { COPIER_REMARK, COPIER_WARNING };
@@ -56,7 +56,6 @@ struct copier_config {
     bool fails_on_gone;
     enum copier_on_lost on_lost;
     bool is_target_remote;
-    bool has_several_sources; // addresses, so a foreign cluster may be the fault of only one
     struct duration heartbeat;
     uint64_t seed;
     void (*say)(void *context, enum copier_tone tone, const char *text);
@@ -108,6 +107,13 @@ struct copier_carry {
     uint64_t transactions; // counts the keys
 };
 
+// A cursor that was found ahead of the source, which will pass it in time.
+struct copier_halt {
+    char *cursor;                   // NULL: none, or the bookmark records the halt
+    bool is_recorded;               // so nothing is copied before the bookmark has been read
+    char text[LINK_STUCK_SIZE * 2]; // for people
+};
+
 struct copier_bookmark {
     const char *cursor;
     const char *patterns; // as in a position
@@ -145,15 +151,18 @@ struct copier {
     struct copier_stall stall;
     struct copier_safety safety;
     struct copier_carry carry;
+    struct copier_halt halt;
     struct instant subscribed_at;  // INSTANT_NEVER: there is no subscription
     bool has_failed;               // since the link last worked
     char failure[LINK_STUCK_SIZE]; // the last of those failures
+    struct instant failed_at;      // when that was
+    struct instant fails_since;    // the first of them without progress before it
     struct said said;              // since then
     uint32_t setbacks;             // failed reads and batches since the link last worked
     uint64_t remarked;             // hash of the last text that may recur while it works
     bool has_told_loss;            // of the present target
     struct copier_review review;
-    uint32_t samples_cut; // how often in a row a review has failed to compare its samples
+    uint32_t samples_cut;      // how often in a row a review has failed to compare its samples
     char lag[LINK_STUCK_SIZE]; // empty unless the source's node has not reached the position
     struct instant lags_since; // INSTANT_NEVER: a node with a majority has reached it since
     bool checked_routes[COPIER_ROUTES_MAX]; // by a hash: the target had no twin of a sample
@@ -185,6 +194,7 @@ struct copier {
 
     char *bookmark; // the cursor to which it was last moved; NULL: unknown
     struct instant bookmark_at;
+    bool owns_bookmark;                     // it has moved it, and has found no other owner since
     char other_owner[COPIER_OWNER_SIZE];    // for people: from whom a reset takes it; or empty
     char other_source[WEIR_UUID_TEXT_SIZE]; // whose position a reset replaces; or empty
     bool has_waited; // since the target confirmed `stored`, so a reset may have replaced that
@@ -216,7 +226,7 @@ int copier_on_start_found(struct copier *copier, const char *cursor) MUST_CHECK;
 
 // Both clusters have the event of which one has this copy. `id` is its id at the source.
 void copier_on_twins(struct copier *copier, const struct link_lineage *copy, struct weir_id id);
-void copier_on_reviewed(struct copier *copier);
+void copier_on_reviewed(struct copier *copier, struct instant now);
 
 // Whether the step goes on at the source's node, of which the finding tells how far it has reached
 // `next`. If not, it sets another step.
@@ -298,7 +308,7 @@ bool copier_accepts_bookmark(struct copier *copier, const struct copier_bookmark
 struct bookmark_owner copier_bookmark_owner(const struct copier *copier);
 
 // `failure` is NULL if the bookmark was changed, or belongs to another target.
-void copier_on_bookmark_halted(struct copier *copier, const char *failure);
+void copier_on_bookmark_halted(struct copier *copier, const char *failure, struct instant now);
 
 // `failure` is NULL if the bookmark has moved.
 int copier_on_bookmark_moved(struct copier *copier, const char *failure,

@@ -2,8 +2,10 @@
 // of them has. So its owner is the target's uuid. Bookmarks of version 1.0.0 have no owner.
 //
 // A position that is ahead of the source halts the link. The source will pass that position in
-// time, and the link could then no longer tell. So the owner records the halt, until a reset.
-// It records --older copy too, because the bookmark alone then does not tell how far the link is.
+// time, and the link could then no longer tell. So the owner records the halt, until a reset. If
+// the bookmark cannot be written, the process remembers the cursor.
+// The owner records --older copy too, because the bookmark alone then does not tell how far the
+// link is.
 
 #include <assert.h>
 #include <stdio.h>
@@ -62,26 +64,19 @@ struct bookmark_owner copier_bookmark_owner(const struct copier *copier)
     return owner;
 }
 
-// The link retries if the fault may lie with the node: with a remote address, with a node that does
-// not know of its restore yet, or with a position that a rival has written a moment ago.
 static void refuse_owner(struct copier *copier, const struct copier_bookmark *bookmark,
                          struct instant now)
 {
     char owner[COPIER_OWNER_SIZE];
-    char text[COPIER_TEXT_SIZE];
     describe_owner(bookmark, owner);
+    copier->owns_bookmark = false;
     bool is_same = find_owner(copier, bookmark) == OWNER_TARGET;
-    message_format(text, sizeof text,
-                   "the source's bookmark " LINK_BOOKMARK_PREFIX "%s belongs to %s. Give each link "
-                   "a name of its own. If the target was wiped or replaces that cluster, `weir "
-                   "link reset' with the options of this direction takes the bookmark over%s",
-                   copier->config.rules.name, is_same ? "a clone of the target" : owner,
-                   copier->version == 0 ? "; add --from beginning, or the bookmark's cursor" : "");
-    if (is_same || copier->config.is_target_remote || copier->target.may_lack_former) {
-        copier_fail(copier, STATUS_FAILURE, text, now);
-    } else {
-        copier_stop(copier, STATUS_FAILURE, "%s", text);
-    }
+    copier_refuse(copier, now,
+                  "the source's bookmark " LINK_BOOKMARK_PREFIX "%s belongs to %s. Give each link "
+                  "a name of its own. If the target was wiped or replaces that cluster, `weir "
+                  "link reset' with the options of this direction takes the bookmark over%s",
+                  copier->config.rules.name, is_same ? "a clone of the target" : owner,
+                  copier->version == 0 ? "; add --from beginning, or the bookmark's cursor" : "");
 }
 
 // A link stores its first position before it creates the bookmark. So without a position, only a
@@ -97,16 +92,21 @@ static bool is_foreign(const struct copier *copier, const struct copier_bookmark
     return owner == OWNER_OTHER || (copier->version == 0 && !may_adopt);
 }
 
-static bool accept_halt(const struct copier *copier, const struct copier_bookmark *bookmark)
+static bool accept_halt(struct copier *copier, const struct copier_bookmark *bookmark)
 {
     if (is_foreign(copier, bookmark)) {
         return false;
     }
-    if (bookmark && find_owner(copier, bookmark) != OWNER_HALTED) {
-        copier_say(copier, COPIER_WARNING,
-                   "the bookmark goes back to the beginning, so that no policy removes events. It "
-                   "stood at %s",
-                   bookmark->cursor);
+    copier->halt.is_recorded = true; // unless the write fails
+    if (find_owner(copier, bookmark) == OWNER_HALTED) {
+        return strcmp(bookmark->cursor, "@") != 0;
+    }
+    if (bookmark) {
+        copier_say_once(
+            copier, COPIER_WARNING,
+            "the bookmark goes back to the beginning, so that no policy removes events. It "
+            "stood at %s",
+            bookmark->cursor);
     }
     return true;
 }
@@ -120,9 +120,10 @@ bool copier_accepts_bookmark(struct copier *copier, const struct copier_bookmark
     }
     if (find_owner(copier, bookmark) == OWNER_HALTED) {
         if (!copier_review_has_new_start(copier)) {
-            copier_stop(copier, STATUS_FAILURE,
-                        "this link has found its position ahead of the source, so the position "
-                        "covers events that were never copied. " ADVICE_AHEAD);
+            copier->halt.is_recorded = true;
+            copier_refuse(copier, now,
+                          "this link has found its position ahead of the source, so the position "
+                          "covers events that were never copied. " ADVICE_AHEAD);
             return false;
         }
         if (copier->step == COPIER_READ_BOOKMARK) {
@@ -140,16 +141,39 @@ bool copier_accepts_bookmark(struct copier *copier, const struct copier_bookmark
     return true;
 }
 
-void copier_on_bookmark_halted(struct copier *copier, const char *failure)
+void copier_on_bookmark_halted(struct copier *copier, const char *failure, struct instant now)
 {
     assert(copier->step == COPIER_HALT_BOOKMARK);
+    struct copier_halt *halt = &copier->halt;
     if (failure) {
-        copier_say(copier, COPIER_WARNING,
-                   "cannot change the bookmark, so a policy may remove new events, and a later run "
-                   "may not notice that the link is ahead: %s",
-                   failure);
+        copier_say_once(
+            copier, COPIER_WARNING,
+            "cannot change the bookmark, so a policy may remove new events, and a later run "
+            "may not notice that the link is ahead: %s",
+            failure);
+    } else if (halt->is_recorded) {
+        (void)!copier_set_text(&halt->cursor, NULL);
     }
-    copier->step = COPIER_STOP;
+    halt->is_recorded &= !failure;
+    copier_refuse(copier, now, "%s", halt->text);
+}
+
+// A standby judges the position of its rival.
+static const char *judged_cursor(const struct copier *copier)
+{
+    return copier->step == COPIER_READ_POSITION ? copier->stored.cursor : copier->next.cursor;
+}
+
+// `halt.text` has the reason. Without memory for the cursor, only the bookmark records the halt.
+static void halt_link(struct copier *copier, bool may_record, struct instant now)
+{
+    (void)!copier_set_text(&copier->halt.cursor, judged_cursor(copier));
+    bool has_run = copier->version > 0 || copier->next.earlier.count > 0;
+    if (may_record && has_run && !copier_review_has_new_start(copier)) {
+        copier->step = COPIER_HALT_BOOKMARK;
+    } else {
+        copier_refuse(copier, now, "%s", copier->halt.text);
+    }
 }
 
 // Another node may have the events, or be the actor's own. But the actor may also be down for days,
@@ -159,12 +183,15 @@ static bool accept_lag(struct copier *copier, const struct position_finding *fin
                        struct instant now)
 {
     bool is_new_start = copier->step == COPIER_REVIEW || copier->config.is_reset;
-    if (is_new_start && finding->is_linked) {
-        copier_stop(copier, STATUS_FAILURE,
-                    "nothing was stored: %s, although that actor is connected. If the cursor is "
-                    "from before a wipe, use --from beginning. Otherwise try again, or name the "
-                    "node of actor %u",
-                    finding->cause.text, finding->actor);
+    bool is_chosen = copier->config.is_reset || (copier->config.has_start && copier->version == 0);
+    if (is_new_start && is_chosen && finding->is_linked) {
+        message_format(
+            copier->halt.text, sizeof copier->halt.text,
+            "nothing was stored: %s, although that actor is connected. If the cursor is "
+            "from before a wipe, use --from beginning. Otherwise start again, or name the "
+            "node of actor %u",
+            finding->cause.text, finding->actor);
+        halt_link(copier, false, now);
         return false;
     }
     if (copier->lags_since.ns == INSTANT_NEVER.ns) {
@@ -185,6 +212,10 @@ bool copier_accepts_finding(struct copier *copier, const struct position_finding
                             struct instant now)
 {
     copier->lag[0] = '\0';
+    if (copier->halt.cursor && strcmp(copier->halt.cursor, judged_cursor(copier)) == 0) {
+        halt_link(copier, true, now);
+        return false;
+    }
     if (finding->verdict == POSITION_REACHED) {
         return true;
     }
@@ -195,12 +226,9 @@ bool copier_accepts_finding(struct copier *copier, const struct position_finding
     if (finding->verdict == POSITION_NODE_LAGS) {
         return accept_lag(copier, finding, now);
     }
-    copier_stop(copier, STATUS_FAILURE,
-                "the link is ahead of its source, and would skip new events: %s. " ADVICE_AHEAD,
-                finding->cause.text);
-    bool has_run = copier->version > 0 || copier->next.earlier.count > 0;
-    if (has_run && !copier_review_has_new_start(copier)) {
-        copier->step = COPIER_HALT_BOOKMARK;
-    }
+    message_format(copier->halt.text, sizeof copier->halt.text,
+                   "the link is ahead of its source, and would skip new events: %s. " ADVICE_AHEAD,
+                   finding->cause.text);
+    halt_link(copier, true, now);
     return false;
 }

@@ -239,7 +239,7 @@ static void start_report(struct copier *copier)
 }
 
 // A link runs unattended, so it cannot ask.
-static void refuse_doomed(struct copier *copier)
+static void refuse_doomed(struct copier *copier, struct instant now)
 {
     const struct copier_review *review = &copier->review;
     char events[64] = "events";
@@ -248,15 +248,16 @@ static void refuse_doomed(struct copier *copier)
                  review->may_doom_more ? "at least " : "", review->doomed,
                  review->doomed == 1 ? "" : "s");
     }
-    copier_stop(copier, STATUS_FAILURE,
-                "nothing was stored: a policy with --done-by " LINK_BOOKMARK_PREFIX "%s %s remove "
-                "%s before this start, which the link would never copy. To copy them, leave out "
-                "--from and --since. To give them up, first run `weir link reset' with the options "
-                "of this direction, the same --from or --since, and --yes",
-                copier->config.rules.name, review->doomed > 0 ? "would" : "may", events);
+    copier_refuse(
+        copier, now,
+        "nothing was stored: a policy with --done-by " LINK_BOOKMARK_PREFIX "%s %s remove "
+        "%s before this start, which the link would never copy. To copy them, leave out "
+        "--from and --since. To give them up, first run `weir link reset' with the options "
+        "of this direction, the same --from or --since, and --yes",
+        copier->config.rules.name, review->doomed > 0 ? "would" : "may", events);
 }
 
-void copier_on_reviewed(struct copier *copier)
+void copier_on_reviewed(struct copier *copier, struct instant now)
 {
     assert(copier->step == COPIER_REVIEW);
     const struct copier_config *config = &copier->config;
@@ -264,21 +265,22 @@ void copier_on_reviewed(struct copier *copier)
     char passed[LINK_STUCK_SIZE];
     describe_passed(review, passed);
     if (review->would_double) {
-        copier_stop(copier, STATUS_FAILURE, "nothing was stored: %s", review->twins);
+        copier_refuse(copier, now, "nothing was stored: %s", review->twins);
         return;
     }
     if (review->doomed > 0 || review->may_doom_more) {
-        refuse_doomed(copier);
+        refuse_doomed(copier, now);
         return;
     }
     if (review->passed > 0 && !copier_review_has_new_start(copier) &&
         config->older != COPIER_OLDER_SKIP) {
-        copier_stop(copier, STATUS_FAILURE,
-                    "nothing was changed, because the new patterns match older events that the "
-                    "link has not copied: %s. Run `weir link reset' with the new options, and with "
-                    "--older copy to copy them, or with --older skip to leave them out. A policy "
-                    "with --done-by " LINK_BOOKMARK_PREFIX "%s removes skipped events",
-                    passed, config->rules.name);
+        copier_refuse(
+            copier, now,
+            "nothing was changed, because the new patterns match older events that the "
+            "link has not copied: %s. Run `weir link reset' with the new options, and with "
+            "--older copy to copy them, or with --older skip to leave them out. A policy "
+            "with --done-by " LINK_BOOKMARK_PREFIX "%s removes skipped events",
+            passed, config->rules.name);
         return;
     }
     if (!config->only_reviews) {

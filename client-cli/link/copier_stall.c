@@ -63,6 +63,7 @@ void copier_on_waiting(struct copier *copier, struct weir_id awaited, struct ins
     struct copier_stall *stall = &copier->stall;
     struct weir_id before = stall->awaited;
     stall->awaited = awaited;
+    copier->next.stuck[0] = '\0'; // the link has read all that it can
     if (before.actor == 0) {
         stall->overdue_at = instant_add(now, copier_interval(copier, WAIT_GRACE_MS));
     }

@@ -20,8 +20,9 @@ void copier_on_connected(struct copier *copier, const struct link_cluster *sourc
 {
     assert(copier->step == COPIER_CONNECT);
     if (strcmp(source->id, target->id) == 0) {
-        copier_stop(copier, STATUS_FAILURE,
-                    "both ends are in the same cluster, %s: check --remote and --host", target->id);
+        copier_refuse(copier, now,
+                      "both ends are in the same cluster, %s: check --remote and --host",
+                      target->id);
         return;
     }
     if (strcmp(copier->target.id, target->id) != 0 || strcmp(copier->source.id, source->id) != 0) {
@@ -31,9 +32,12 @@ void copier_on_connected(struct copier *copier, const struct link_cluster *sourc
         (void)!copier_set_text(&copier->bookmark, NULL);
         link_coverage_deinit(&copier->next.earlier);
         copier->has_told_loss = false;
+        copier->bookmark_at = now;
     }
     if (strcmp(copier->source.id, source->id) != 0) {
         copier_stall_clear(copier);
+        copier_halt_clear(copier);
+        copier->owns_bookmark = false;
     }
     copier->source = *source;
     snprintf(copier->next.source, sizeof copier->next.source, "%s", source->id);
@@ -65,19 +69,14 @@ static void stand_by(struct copier *copier, bool has_moved, struct instant now)
 
 static void refuse_source(struct copier *copier, struct instant now)
 {
-    char text[COPIER_TEXT_SIZE];
-    snprintf(text, sizeof text,
-             "the position at the target belongs to the cluster %s, but the source is %s. Give "
-             "each link a name of its own, and check the addresses. Only if the source was wiped "
-             "or replaced, " ADVICE_FROM
-             ". If it was restored once more from an old backup, give --from the cursor in `weir "
-             "link list --output json' at the target",
-             copier->stored.source, copier->next.source);
-    if (copier->config.has_several_sources) {
-        copier_fail(copier, STATUS_FAILURE, text, now);
-    } else {
-        copier_stop(copier, STATUS_FAILURE, "%s", text);
-    }
+    copier_refuse(
+        copier, now,
+        "the position at the target belongs to the cluster %s, but the source is %s. Give each "
+        "link a name of its own, and check the addresses. If the source is being restored, just "
+        "wait. Only if it was wiped or replaced for good, " ADVICE_FROM
+        ". If it was restored once more from an old backup, give --from the cursor in `weir link "
+        "list --output json' at the target",
+        copier->stored.source, copier->next.source);
 }
 
 // Whether the stored position was made with this source and these options. If not, it sets the
@@ -106,10 +105,11 @@ static bool check_stored(struct copier *copier, struct instant now)
     }
     char patterns[LINK_PATTERNS_SHOWN_SIZE];
     link_position_show_patterns(stored->patterns, patterns);
-    copier_stop(copier, STATUS_FAILURE,
-                "the options have changed: so far the link has copied %s%s%s. Use those again, or "
-                "run `weir link reset' with the new options",
-                patterns, stored->into[0] ? " into " : " without a prefix", stored->into);
+    copier_refuse(
+        copier, now,
+        "the options have changed: so far the link has copied %s%s%s. Use those again, or "
+        "run `weir link reset' with the new options",
+        patterns, stored->into[0] ? " into " : " without a prefix", stored->into);
     return false;
 }
 
@@ -192,7 +192,8 @@ static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct inst
     }
     copier->write_at = is_restored || copier->config.is_reset ? now : instant_add(now, left);
     // The copier knows its own stall, whose text may change before the subscription catches up.
-    if (!copier->config.is_reset && strcmp(copier->stored.stuck, copier->stall.overdue) != 0) {
+    if (!copier->config.is_reset && !copier->next.stuck[0] &&
+        strcmp(copier->stored.stuck, copier->stall.overdue) != 0) {
         memcpy(copier->next.stuck, copier->stored.stuck, sizeof copier->next.stuck);
     }
     copier->step = copier->config.is_reset ? COPIER_READ_BOOKMARK : COPIER_SUBSCRIBE;
@@ -212,9 +213,9 @@ static int take_position(struct copier *copier, const struct weir_event *event,
         return err;
     }
     if (err != 0) {
-        copier_stop(copier, STATUS_FAILURE,
-                    "the newest event of %s at the target is not a position (%s): " ADVICE_FROM,
-                    copier->name, reason.text);
+        copier_refuse(copier, time.now,
+                      "the newest event of %s at the target is not a position (%s): " ADVICE_FROM,
+                      copier->name, reason.text);
         return 0;
     }
     const char *run = copier->stored.run;
@@ -332,25 +333,26 @@ int copier_on_position(struct copier *copier, uint64_t version, const struct wei
     return err;
 }
 
-// A wiped cluster is a new one, so only the operator can tell it from a wrong one. The link
-// retries, because another address may be right.
+// A wiped cluster is a new one, so only the operator can tell it from a wrong one.
 static void refuse_target(struct copier *copier, struct instant now)
 {
-    char text[LINK_STUCK_SIZE];
-    snprintf(text, sizeof text,
-             "this link has run before, but the remote cluster %s has no position of it. Check "
-             "--remote. If that cluster was wiped or replaces another, " ADVICE_FROM,
-             copier->target.id);
-    copier_fail(copier, STATUS_FAILURE, text, now);
+    copier_refuse(
+        copier, now,
+        "this link has run before, but the remote cluster %s has no position of it. Check "
+        "--remote. If that cluster is being restored, just wait. If it was wiped for good, "
+        "replaces another, or has a backup from before the link, " ADVICE_FROM,
+        copier->target.id);
 }
 
-static int go_on_from_bookmark(struct copier *copier, const struct copier_bookmark *bookmark)
+static int go_on_from_bookmark(struct copier *copier, const struct copier_bookmark *bookmark,
+                               struct instant now)
 {
     if (bookmark->owner.is_catching_up) {
-        copier_stop(copier, STATUS_FAILURE,
-                    "the position at the target is gone, and the link was copying older events. So "
-                    "the target has events after the bookmark, which would be stored twice. To "
-                    "choose a start, " ADVICE_FROM);
+        copier_refuse(
+            copier, now,
+            "the position at the target is gone, and the link was copying older events. So "
+            "the target has events after the bookmark, which would be stored twice. To "
+            "choose a start, " ADVICE_FROM);
         return 0;
     }
     if (copier->version == 0) {
@@ -390,10 +392,10 @@ int copier_on_bookmark(struct copier *copier, const struct copier_bookmark *book
         return copier_review_begin(copier);
     }
     if (!bookmark) {
-        copier_stop(
-            copier, STATUS_FAILURE,
+        copier_refuse(
+            copier, now,
             "the position at the target was removed, and the source has no bookmark: " ADVICE_FROM);
         return 0;
     }
-    return go_on_from_bookmark(copier, bookmark);
+    return go_on_from_bookmark(copier, bookmark, now);
 }

@@ -18,6 +18,12 @@ int copier_set_text(char **text, const char *value)
     return 0;
 }
 
+void copier_halt_clear(struct copier *copier)
+{
+    free(copier->halt.cursor);
+    copier->halt = (struct copier_halt){0};
+}
+
 bool copier_cluster_is_or_was(const struct link_cluster *cluster, const char *id)
 {
     for (size_t i = 0; i < cluster->former_count; i++) {

@@ -15,6 +15,11 @@ void copier_say_once(struct copier *copier, enum copier_tone tone, const char *f
 // Warns, and sets the step COPIER_STOP.
 void copier_stop(struct copier *copier, int status, const char *format, ...) PRINTF_LIKE(3, 4);
 
+// The state of a cluster forbids going on. A reset stops. A link waits and looks again, because a
+// restore, another node or a reset may end that state.
+void copier_refuse(struct copier *copier, struct instant now, const char *format, ...)
+    PRINTF_LIKE(3, 4);
+
 // Forgets the batch, and sets the step COPIER_CONNECT.
 void copier_start_over(struct copier *copier, struct instant at);
 
@@ -60,6 +65,9 @@ void copier_echo_describe_twins(const struct link_lineage *copy, struct weir_id 
 
 // The next event of each route is then looked up at the target again.
 void copier_echo_forget_routes(struct copier *copier);
+
+// Forgets the halt, because the source is a new one, or a reset has ended it.
+void copier_halt_clear(struct copier *copier);
 
 void copier_safety_note_subscribed(struct copier *copier);
 void copier_safety_note_stored(struct copier *copier);

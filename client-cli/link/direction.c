@@ -14,6 +14,7 @@
 #include "client-cli/follow/first_end.h"
 #include "client-cli/link/direction_report.h"
 #include "client-cli/link/direction_voice.h"
+#include "client-cli/link/link_excuse.h"
 #include "client-cli/link/link_review.h"
 #include "client-cli/link/link_rights.h"
 #include "client-cli/link/link_twin.h"
@@ -24,7 +25,7 @@ enum {
     PING_DELAY_MS = 5000,
     TARGET_CHECK_MS = 2000,
     TARGET_SILENCE_MS = 60000, // a node says each second that a large request is arriving
-    NOTICES_MAX = 16000, // collecting ends at the first safe point after so many
+    NOTICES_MAX = 16000,       // collecting ends at the first safe point after so many
 };
 
 struct direction {
@@ -35,6 +36,7 @@ struct direction {
     struct first_end first_end;
     struct link_rights rights;
     struct direction_report report;
+    struct link_excuse excuse;
     char bookmark[sizeof LINK_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
 };
 
@@ -211,7 +213,8 @@ static int halt_bookmark(struct direction *direction)
     if (outcome == WEIR_WOKEN || outcome == ERR_MEMORY) {
         return outcome;
     }
-    copier_on_bookmark_halted(&direction->copier, outcome != 0 ? direction->source.failure : NULL);
+    const char *failure = outcome != 0 ? direction->source.failure : NULL;
+    copier_on_bookmark_halted(&direction->copier, failure, clock_now());
     return 0;
 }
 
@@ -235,7 +238,7 @@ static int subscribe_source(struct direction *direction)
         .order = direction->config->subscribe.order,
         .start = WEIR_START_CURSOR,
         .start_cursor = start,
-        .after = copier->carry.is_kept ? start : NULL,
+        .after = copier_awaits_safe_point(copier) ? start : NULL,
         .safe_point_events = copier_safe_point_events(copier),
     };
     const char *cursor = NULL;
@@ -441,6 +444,18 @@ static int do_step(struct direction *direction)
     return 0;
 }
 
+// The copier also meets errors of its own in the cursors that a cluster has sent.
+static int take_outcome(struct copier *copier, int outcome)
+{
+    if (outcome >= 0 || outcome == ERR_MEMORY) {
+        return outcome;
+    }
+    char text[LINK_STUCK_SIZE];
+    snprintf(text, sizeof text, "cannot use a cursor of the source: %s", err_text(outcome));
+    copier_fail(copier, STATUS_FAILURE, text, clock_now());
+    return 0;
+}
+
 // An attempt lasts until the copier wants new connections. The copier also chooses the pause, and
 // each of its steps is reported. Returns 0, WEIR_WOKEN or ERR_MEMORY.
 static int run_attempts(struct direction *direction)
@@ -452,11 +467,12 @@ static int run_attempts(struct direction *direction)
     while (outcome == 0 && copier->step != COPIER_STOP && attempts_next(&attempts)) {
         do {
             enum copier_step step = copier->step;
-            outcome = do_step(direction);
+            outcome = take_outcome(copier, do_step(direction));
             direction_report_step(&direction->report, copier, step);
         } while (outcome == 0 && copier->step != COPIER_CONNECT && copier->step != COPIER_STOP);
         link_end_close(&direction->source);
         link_end_close(&direction->target);
+        link_excuse_offer(&direction->excuse, copier, &direction->target);
         attempts_fail(&attempts, NULL);
         attempts.next_at = copier->until;
     }
@@ -489,9 +505,6 @@ int direction_run(const struct direction_config *config)
     snprintf(direction.bookmark, sizeof direction.bookmark, LINK_BOOKMARK_PREFIX "%s",
              config->copier.rules.name);
     struct copier_config copier = config->copier;
-    struct connection_addresses sources;
-    connection_options_addresses(config->source, &sources);
-    copier.has_several_sources = sources.count > 1;
     copier.is_target_remote = config->target->is_remote;
     copier.seed = seed;
     copier.say = direction_voice_say;
@@ -506,9 +519,8 @@ int direction_run(const struct direction_config *config)
     outcome = outcome != 0 ? outcome : run_attempts(&direction);
     if (outcome < 0) {
         direction_voice_say(copier.context, COPIER_WARNING,
-                            outcome == ERR_MEMORY ? "out of memory. Give the link more memory and "
-                                                    "start it again; it continues from its position"
-                                                  : err_text(outcome));
+                            "out of memory. Give the link more memory and start it again; it "
+                            "continues from its position");
     }
     int status = outcome < 0 ? STATUS_NO_RESOURCES : direction.copier.status;
     direction_report_close(&direction.report, status);

@@ -53,18 +53,17 @@ void direction_report_step(struct direction_report *report, const struct copier 
         message_format(text, sizeof text, "link %s, %s: %s", config->copier.rules.name,
                        config->word, failure);
     }
-    report->owns_bookmark |= copier->bookmark != NULL;
     bool has_failed = failure[0] || copier->step == COPIER_STOP;
     bool is_remote = config->source->is_remote;
     bool needs_reporter =
-        is_remote ? report->owns_bookmark && has_failed : report->owns_bookmark || has_failed;
+        is_remote ? copier->owns_bookmark && has_failed : copier->owns_bookmark || has_failed;
     if (needs_reporter && !stands_by) {
         reporter_attach(report->reporter, copier->source.id, "");
     } else {
         reporter_detach(report->reporter);
     }
     reporter_set_failure(report->reporter, text);
-    if (report->owns_bookmark) {
+    if (copier->owns_bookmark) {
         report->skipped = copier->next.report.skipped;
         report->skipping = copier->skipping;
         reporter_set_skips(report->reporter, report->skipped, &report->skipping);
@@ -73,7 +72,7 @@ void direction_report_step(struct direction_report *report, const struct copier 
         reporter_report_now(report->reporter);
     }
     bool was_inline = report->is_inline;
-    report->is_inline = is_remote && report->owns_bookmark && !has_failed && report->reporter;
+    report->is_inline = is_remote && copier->owns_bookmark && !has_failed && report->reporter;
     if (!report->is_inline) {
         report->due = INSTANT_NEVER;
     } else if (!was_inline || done == COPIER_MOVE_BOOKMARK || done == COPIER_CONNECT) {

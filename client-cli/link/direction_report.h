@@ -8,7 +8,6 @@ struct direction_report {
     const struct direction_config *config;
     const char *bookmark;
     struct reporter *reporter; // NULL: a reset, which does not report
-    bool owns_bookmark;        // this process has moved it
 
     bool is_inline; // reports go over the link's own connection to a remote source
     struct instant sent_at;

@@ -8,7 +8,7 @@
 #include "proto/base/limits.h"
 #include "proto/text/json_writer.h"
 
-enum { LINK_RUN_SIZE = 17 };
+enum { LINK_RUN_SIZE = 17, LINK_POSITIONS_PER_TRIM = 100 };
 
 // The first copy that got another number than its original has.
 struct link_renumbering {

@@ -207,6 +207,6 @@ int link_review(struct link_end *source, struct link_end *target, struct copier 
         (outcome = link_twin_compare_ends(source, target, copier, failed_out)) != 0) {
         return outcome;
     }
-    copier_on_reviewed(copier);
+    copier_on_reviewed(copier, clock_now());
     return 0;
 }

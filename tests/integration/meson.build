@@ -144,6 +144,7 @@ integration_tests = {
     'followers': 180,
     'link': 720,
     'link_bad_lines': 480,
+    'link_disasters': 480,
     'link_losses': 480,
     'link_needs': 480,
     'link_safe_points': 480,

@@ -5,6 +5,7 @@ own, so that many can share a cluster, and describes in one line how much of tha
 import atexit
 import json
 import os
+import re
 import signal
 import subprocess
 from base64 import b64decode
@@ -347,7 +348,7 @@ class Sent(Copy):
         expect(link.status == 0, "the link has failed", link)
 
     def run_link(self, node: Node, *words: str) -> Result:
-        """Stops the link when it has caught up (status 0), or when the hub is down (status 3)."""
+        """Stops the link when it has caught up (0), needs a reset (1) or lacks its hub (3)."""
         source, target = self.ends(node)
 
         def last_run() -> list[str]:
@@ -357,6 +358,8 @@ class Sent(Copy):
         def find_status() -> list[int]:
             if not link.is_running():
                 return [link.wait()]
+            if re.search(r"`weir link reset'.*\(will retry\)", link.stderr.text()):
+                return [1]
             if not self.world.hub.process.is_running():
                 return [3] * (f":{self.world.hub.port}" in link.stderr.text())
             has_caught_up = unfinished_jobs(source, f"link.{self.name}", self.ns) == "-"

@@ -41,7 +41,7 @@ SETTLE_SECONDS = 120
 WRITE_EVERY_SECONDS = 0.4
 CHECK_EVERY_SECONDS = 1.0
 FREEZE_SECONDS_MAX = 8
-FAILURE, NOT_FOUND = 1, 5
+NOT_FOUND = 5
 SALES = {"/sales/plain": "", "/sales/numbered": "?expect=any"}
 SEND = ("--send", "/sales/**", "--send", "/prices/**", "--send", "/shops/**")
 RECEIVE = ("--receive", "/prices/**", "--receive", "/shops/**")
@@ -164,12 +164,13 @@ class Site:
         )
 
     def supervise(self) -> None:
-        """Restarts killed links. A link may end by itself only to ask for a reset after a wipe."""
+        """Restarts killed links. None ends by itself, or asks for a reset without a wipe."""
         for index, link in enumerate(self.links):
-            if link and not link.is_running() and link.wait() != -signal.SIGKILL:
-                said = link.stderr.text()
-                asks = link.wait() == FAILURE and " was wiped" in said
-                expect(asks and self.is_wiped, f"{self.name}'s link exits with {link.wait()}", said)
+            said = link.stderr.text() if link else ""
+            if link and not link.is_running():
+                expect(link.wait() == -signal.SIGKILL, f"{self.name}'s link has ended", said)
+            if " was wiped" in said:
+                expect(self.is_wiped, f"{self.name}'s link asks for a reset", said)
                 self.has_asked_for_reset = True
             if not (link and link.is_running()) and not self.has_asked_for_reset:
                 self.links[index] = self.start_link("run", *self.send, *RECEIVE)

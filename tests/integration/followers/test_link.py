@@ -22,6 +22,7 @@ from harness.link_tools import (
     data,
     end,
     expect_stop,
+    expect_wait,
     link,
     position,
     produce_numbered,
@@ -196,7 +197,7 @@ def other_options_or_a_wiped_source_need_a_reset(folder):
     wait_for(hub, "/shop/**", ["one"])
     end(process)
     wider = (*SALES, "--send", "/stock/**")
-    expect_stop(link(site, hub, *wider), FAILURE, "weir link reset")
+    expect_wait(link(site, hub, *wider), "weir link reset")
     site.weir(*arguments("reset", hub, *wider))
     expect("/stock/**" in json.dumps(bookmark(site)), "the bookmark has the old patterns")
     site.produce("/stock/a", "two")
@@ -205,7 +206,7 @@ def other_options_or_a_wiped_source_need_a_reset(folder):
     end(process)
     wiped = start(folder, "wiped")
     wiped.produce("/sales/a", "three")
-    expect_stop(link(wiped, hub, *wider), FAILURE, "belongs to the cluster")
+    expect_wait(link(wiped, hub, *wider), "belongs to the cluster")
     wiped.weir(*arguments("reset", hub, *wider), status=FAILURE)
     reset_to(wiped, hub, "beginning", *wider)
     link(wiped, hub, *wider)
@@ -229,7 +230,7 @@ def a_link_goes_on_after_a_restore_of_its_source(folder):
     end(process)
     restore(site, backup)
     site.produce("/sales/a", "four")
-    expect_stop(link(site, hub, *SALES), FAILURE, "restored once more")
+    expect_wait(link(site, hub, *SALES), "restored once more")
     reset_to(site, hub, position(hub)["cursor"], *SALES)
     link(site, hub, *SALES)
     wait_for(hub, "/shop/**", ["one", "two", "three", "four"])
@@ -340,9 +341,10 @@ def two_opposite_links_with_different_names_do_not_echo(folder):
 def a_link_tells_which_names_its_patterns_skip(folder):
     site = start(folder, "site")
     for pattern, words in (("/**", "use '**'"), ("/a/**", "begin with a dot")):
-        expect_stop(link(site, site, "--receive", pattern), FAILURE, words)
-    said = site.weir(*arguments("run", site, "--send", "**", "--send", "/a/*"), status=FAILURE)
-    expect("dot" not in said.stderr, "a needless warning", said)
+        expect_wait(link(site, site, "--receive", pattern), words)
+    process = link(site, site, "--send", "**", "--send", "/a/*")
+    expect_wait(process, "same cluster")
+    expect("dot" not in process.stderr.text(), "a needless warning", process.stderr.text())
 
 
 @test
@@ -408,7 +410,7 @@ def a_link_that_began_at_the_end_skips_nothing_for_a_wiped_target(folder):
     end(process)
     hub.produce("/sales/a", "backlog")
     wiped = start(folder, "wiped")
-    expect_stop(link(wiped, hub, *options), FAILURE, "the bookmark's cursor")
+    expect_wait(link(wiped, hub, *options), "the bookmark's cursor")
     reset_to(wiped, hub, bookmark(hub)["cursor"], *options[:2])
     link(wiped, hub, *options)
     wait_for(wiped, "/sales/**", ["backlog"])
@@ -545,7 +547,7 @@ def numbered_events_become_plain_in_a_namespace_of_plain_events(folder):
 @test
 def mistakes_are_refused(folder):
     site = start(folder, "site")
-    expect_stop(link(site, site, *SALES), FAILURE, "same cluster")
+    expect_wait(link(site, site, *SALES), "same cluster")
     expect_stop(link(site, site, *SALES, "--remote-token-file", folder + "/no"), FAILURE, "token")
     both = ("--send", "/a", "--receive", "/b")
     for options in ((), ("--send", "/$weir/**"), (*both, "--send-into", "x/"), ("--stale", "1m")):

@@ -18,6 +18,7 @@ from harness.link_tools import (
     data,
     end,
     expect_stop,
+    expect_wait,
     link,
     position,
     produce_numbered,
@@ -143,7 +144,7 @@ def a_removed_position_does_not_let_a_new_pattern_pass_its_history(folder: str) 
     copy_all(site, hub, *SALES)
     reset(site, hub, *SALES)  # so that a late heartbeat cannot bring the position back
     hub.weir("rm", "-n", "/.links/shop", "--yes")
-    expect_stop(link(site, hub, *WIDER), FAILURE, "--older copy")
+    expect_wait(link(site, hub, *WIDER), "--older copy")
     reset(site, hub, *WIDER, "--older", "copy")
     copy_all(site, hub, *WIDER)
     expect_equal(data(hub, "/shop/**"), ["one", "old"])
@@ -158,9 +159,9 @@ def a_bookmark_serves_one_target_until_a_reset_hands_it_over(folder: str) -> Non
     hub.weir("subscriptions", "delete", "link.shop", "--yes")
     keyless = ("subscriptions", "create", "link.shop", "-n", "/prices/**", "--from", "end")
     hub.weir(*keyless)  # as from 1.0.0
-    expect_stop(link(second, hub, *PRICES), FAILURE, "a name of its own")
+    expect_wait(link(second, hub, *PRICES), "a name of its own")
     copy_all(hub, first, *PRICES)
-    expect_stop(link(second, hub, *PRICES), FAILURE, uuid_of(first))
+    expect_wait(link(second, hub, *PRICES), uuid_of(first))
     expect_equal(second.events("-n", "**"), [])
     first.weir("backup", backup)
     restore(first, backup)
@@ -169,7 +170,7 @@ def a_bookmark_serves_one_target_until_a_reset_hands_it_over(folder: str) -> Non
     said = reset(second, hub, *PRICES, "--from", "beginning", "--yes")
     expect_words(said, uuid_of(first), "takes it over")
     hub.produce("/prices/a", "two")
-    expect_stop(process, FAILURE, uuid_of(second))
+    expect_wait(process, uuid_of(second))
     expect_words(reset(first, hub, *PRICES, status=USAGE), "takes it over")
     copy_all(hub, second, *PRICES)
     expect_equal(data(second, "/prices/**"), ["one", "two"])
@@ -281,7 +282,7 @@ def closing_a_triangle_stores_nothing_twice(folder: str) -> None:
         for other in (a, b, c):
             wait_for(other, "/x", held)
     for options in (both, both[:2], both[2:], (*both, "--on-misfit", "skip")):
-        expect_stop(c.weir_start(*named("ca", a, *options)), FAILURE, "through other links")
+        expect_wait(c.weir_start(*named("ca", a, *options)), "through other links")
     for node in (a, b, c):
         expect_equal(data(node, "/x"), held)
     late = c.weir_start(*named("ca", a, *both[:2], "--from", "end", "--on-misfit", "skip"))
@@ -297,7 +298,7 @@ def next_counter(node: Member) -> int:
 
 
 @test
-def a_clone_that_is_behind_the_position_stops_until_a_reset(folder: str) -> None:
+def a_clone_that_is_behind_the_position_waits_for_a_reset(folder: str) -> None:
     hub, site = start(folder, "hub"), start(folder, "site")
     behind, ahead = sorted((site, clone(folder, site, "clone")), key=next_counter)
     behind.weir("retention", "set", "/sales/**", "--done-by", "link.shop", "--yes")
@@ -306,13 +307,13 @@ def a_clone_that_is_behind_the_position_stops_until_a_reset(folder: str) -> None
         copy_all(node, hub, *SALES)
     before = bookmark(behind)["cursor"]
     behind.produce("/sales/a", "third")
-    expect_stop(link(behind, hub, *SALES), FAILURE, f"It stood at {before}")
+    expect_wait(link(behind, hub, *SALES), f"It stood at {before}")
     expect_words(reset(behind, hub, *SALES, status=FAILURE), "disk image")
     while next_counter(behind) < next_counter(ahead):  # ids jump at each start
         behind.stop(SECONDS)
         behind.start_with()
         wait_until(behind.may_produce, "the node", SECONDS)
-    expect_stop(link(behind, hub, *SALES), FAILURE, "has found its position ahead")
+    expect_wait(link(behind, hub, *SALES), "has found its position ahead")
     expect(not is_bookmark_past(behind, "/sales/a"), "the bookmark covers the new sale")
     reset_to(behind, hub, before, *SALES)
     copy_all(behind, hub, *SALES)
@@ -320,7 +321,7 @@ def a_clone_that_is_behind_the_position_stops_until_a_reset(folder: str) -> None
 
 
 @test
-def a_clone_stops_instead_of_standing_by(folder: str) -> None:
+def a_clone_waits_instead_of_standing_by(folder: str) -> None:
     hub, site = start(folder, "hub"), start(folder, "site")
     behind, ahead = sorted((site, clone(folder, site, "clone")), key=next_counter)
     process = link(behind, hub, *SALES, "--heartbeat", "1h")
@@ -329,7 +330,7 @@ def a_clone_stops_instead_of_standing_by(folder: str) -> None:
     link(ahead, hub, *SALES)
     wait_for(hub, "/shop/**", ["ahead"])
     behind.produce("/sales/a", "behind")
-    expect_stop(process, FAILURE, "ahead of its source")
+    expect_wait(process, "ahead of its source")
 
 
 @test
@@ -363,7 +364,7 @@ def a_cursor_from_before_a_wipe_is_refused(folder: str) -> None:
     expect_words(said, "ahead of its source", "--from beginning")
     expect_equal((position(hub)["source"], bookmark(wiped)), (before["source"], None))
     other = start(folder, "other")
-    expect_stop(link(wiped, other, *SALES, "--from", before["cursor"]), FAILURE, "ahead")
+    expect_wait(link(wiped, other, *SALES, "--from", before["cursor"]), "ahead")
     expect_equal((position(other), bookmark(wiped)), ({}, None))
 
 
@@ -381,9 +382,9 @@ def a_position_ahead_of_another_member_is_refused(folder: str) -> None:
         copy_all(site[1], hub, *SALES)
         reset(site[1], hub, *SALES)
         move_position(hub, "@5000.2")
-        expect_stop(link(site[1], hub, *SALES), FAILURE, "ahead of its source")
+        expect_wait(link(site[1], hub, *SALES), "ahead of its source")
         site[1].weir("subscriptions", "delete", "link.shop", "--yes")
-        expect_stop(link(site[1], other, *SALES, "--from", "@5000.2"), FAILURE, "before a wipe")
+        expect_wait(link(site[1], other, *SALES, "--from", "@5000.2"), "before a wipe")
         expect_equal(position(other), {})
 
 
@@ -395,7 +396,10 @@ def a_halted_bookmark_covers_no_event(folder: str) -> None:
         move_position(hub, "@5000.1")
         site.weir("subscriptions", "delete", "link.shop", "--yes")
         ask(site, "PUT", "/subscriptions/link.shop?namespace=/sales/**&from=@5000.1", status=201)
-        site.weir(*arguments(action, hub, *SALES), status=FAILURE)
+        if action == "run":
+            expect_wait(link(site, hub, *SALES), "ahead of its source")
+        else:
+            reset(site, hub, *SALES, status=FAILURE)
         site.produce("/sales/a", "new")
         expect(not is_bookmark_past(site, "/sales/a"), "the bookmark covers the new sale", action)
 
@@ -412,7 +416,7 @@ def a_second_route_is_noticed_by_the_originals_of_the_source(folder: str) -> Non
     a.produce("/x/a", "one")
     wait_for(c, "/x/a", ["one"])
     c.produce_lines("/x/c", ["own"] * 1000)
-    expect_stop(a.weir_start(*named("new", c, *send)), FAILURE, "through other links (ab,bc)")
+    expect_wait(a.weir_start(*named("new", c, *send)), "through other links (ab,bc)")
     direct = a.weir_start(*named("ac", c, *send))
     direct.stderr.wait_line(r"the target already has .*\(ab,bc\)", SECONDS)
     expect_equal(data(c, "/x/a"), ["one"])
@@ -473,7 +477,7 @@ def older_skip_ends_an_unfinished_copy_and_a_removed_position_stops_it(folder: s
     widest = (*WIDER, "--send", "/other")
     reset(site, hub, *widest, "--older", "copy")
     hub.weir("rm", "-n", "/.links/shop", "--yes")
-    expect_stop(link(site, hub, *widest), FAILURE, "copying older events")
+    expect_wait(link(site, hub, *widest), "copying older events")
     expect_equal(data(hub, "/shop/**"), ["one"])
 
 
@@ -515,7 +519,7 @@ def a_first_run_refuses_a_start_that_lets_a_policy_remove_events(folder: str) ->
     for near, far, options in ((site, hub, WIDER), (hub, site, receive)):
         for where in (("--from", "end"), ("--since", "0s")):
             process = link(near, far, *options, *where)
-            expect_stop(process, FAILURE, "remove 7 events")
+            expect_wait(process, "remove 7 events")
             expect_words(process.stderr.text(), "weir link reset", "--yes")
     expect_equal((position(hub), bookmark(site), len(data(site, "/sales/**"))), ({}, None, 7))
     reset_to(site, hub, "end", *WIDER)
@@ -537,7 +541,9 @@ def a_first_run_may_skip_events_that_no_policy_removes(folder: str) -> None:
 def a_reset_says_that_it_takes_the_position_of_another_source(folder: str) -> None:
     hub, first, second = (start(folder, name) for name in ("hub", "first", "second"))
     copy_all(first, hub, *SALES)
-    said = second.weir(*arguments("run", hub, *SALES), status=FAILURE).stderr
+    process = link(second, hub, *SALES)
+    expect_wait(process, "belongs to the cluster")
+    said = process.stderr.text()
     expect("a name of its own" in said.split("weir link reset")[0], "the wrong advice", said)
     words = (f"position belongs to the cluster {uuid_of(first)}", "takes it over", "then stops")
     expect_words(reset(second, hub, *SALES, "--from", "beginning", status=USAGE), *words)

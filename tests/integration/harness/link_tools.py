@@ -78,6 +78,13 @@ def expect_stop(process, status, words):
     expect(words in process.stderr.text(), "another message", process.stderr.text())
 
 
+def expect_wait(process, words):
+    """The link refuses to go on, says why, and runs until it is ended."""
+    process.stderr.wait(lambda: words in process.stderr.text(), f"the words {words}", SECONDS)
+    process.stderr.wait_line(r"\(will retry\)", SECONDS)
+    end(process)
+
+
 def restore(node, backup):
     node.stop(SECONDS)
     shutil.rmtree(node.data)

@@ -38,6 +38,7 @@ void world_start(struct world *world, struct process *process)
         .patterns_count = 1,
         .start = "the beginning",
         .skips_misfits = !world->waits_at_misfits,
+        .is_target_remote = world->is_target_remote,
         .heartbeat = duration_ms(300000),
         .seed = random_u64(&world->random),
         .say = say_nothing,
@@ -116,6 +117,11 @@ static int collect(struct world *world, struct process *process)
     }
     char cursor[TEXT_SIZE];
     world_format_cursor(process->read, cursor);
+    if (world->cuts_reads && copier_has_room(copier) && happens(world, 20)) {
+        int err = copier_on_source_lost(copier, cursor);
+        copier_fail(copier, 1, "the line is cut", world->now);
+        return err;
+    }
     return copier_on_collected(copier, cursor, false, world->now);
 }
 
@@ -228,7 +234,7 @@ int world_step(struct world *world, struct process *process)
     case COPIER_REVIEW:
         world_require(world, copier_on_start_found(copier, copier->next.cursor ? NULL : "@") == 0,
                       "memory");
-        copier_on_reviewed(copier);
+        copier_on_reviewed(copier, world->now);
         return 0;
     case COPIER_SUBSCRIBE:
         parse_cursor(world, copier_read_cursor(copier), process->read);
@@ -251,8 +257,24 @@ int world_step(struct world *world, struct process *process)
     return ERR_INVALID;
 }
 
+static void cut_line(struct world *world, struct process *process)
+{
+    struct copier *copier = &process->copier;
+    const struct weir_produced answer = {.err = WEIR_ERR_UNKNOWN, .text = "the line is cut"};
+    process->awaited = 0; // its request may still arrive
+    if (copier->step != COPIER_SEND) {
+        copier_fail(copier, 1, answer.text, world->now);
+        return;
+    }
+    if (copier->key[0]) {
+        copier_on_pieces_kept(copier);
+    }
+    world_require(world, copier_on_answer(copier, &answer, false, world->now) == 0, "memory");
+}
+
 static void turn(struct world *world, bool has_faults)
 {
+    world->cuts_reads = has_faults;
     struct process *process = &world->processes[random_below(&world->random, PROCESSES)];
     struct request *request = &world->requests[random_below(&world->random, REQUESTS_MAX)];
     uint64_t *produced = &world->produced[random_below(&world->random, ACTORS)];
@@ -264,8 +286,7 @@ static void turn(struct world *world, bool has_faults)
         copier_deinit(&process->copier);
         world_start(world, process);
     } else if (has_faults && happens(world, 4)) {
-        process->awaited = 0; // its request may still arrive
-        copier_fail(&process->copier, 1, "the line is cut", world->now);
+        cut_line(world, process);
     } else {
         world_require(world, world_step(world, process) == 0, "the link has stopped");
     }
@@ -287,6 +308,7 @@ void world_run_schedules(bool has_long_produces, bool waits_at_misfits)
 {
     for (uint64_t seed = 1; seed <= SCHEDULES; seed++) {
         struct world world = {.seed = seed,
+                              .is_target_remote = seed % 2 == 0,
                               .has_long_produces = has_long_produces,
                               .waits_at_misfits = waits_at_misfits};
         random_init(&world.random, seed);

@@ -37,6 +37,8 @@ struct world {
     uint64_t seed;
     bool has_long_produces; // of PRODUCE_EVENTS events; otherwise each event is a produce
     bool waits_at_misfits;
+    bool is_target_remote;
+    bool cuts_reads; // a subscription may end after any event
     struct random random;
     struct instant now;
     struct process processes[PROCESSES];
