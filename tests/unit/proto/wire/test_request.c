@@ -219,6 +219,10 @@ static bool takes_further_elements(struct bytes message)
         request.subscriptions.which <= SUBSCRIPTIONS_SHOW) {
         return request.subscriptions.shows_queue; // their last element
     }
+    if (request.kind == REQUEST_RETENTION && request.retention.which == RETENTION_LIST &&
+        request.retention.policy.done_by.length == 0) {
+        return request.retention.lists_after_done; // likewise
+    }
     return has_all_elements(message) && !request_is_irreversible(&request);
 }
 
