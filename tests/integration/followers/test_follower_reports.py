@@ -255,7 +255,7 @@ def a_site_does_not_report_for_the_link_of_another_site(folder):
     link = link_tools.link(site, hub, "--receive", "/prices/**")
     wait_row(hub, "link", "ok")
     link_tools.end(link)
-    link_tools.expect_stop(link_tools.link(other, hub, "--receive", "/prices/**"), 1, "belongs to")
+    link_tools.expect_wait(link_tools.link(other, hub, "--receive", "/prices/**"), "belongs to")
     expect_equal(rows(hub)[0]["reason"], None, "reason")
 
 
