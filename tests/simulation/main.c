@@ -57,11 +57,12 @@ static void usage(FILE *out)
           "  --timers        runs as with --numbered or --forgetting, and a client of timers\n"
           "  --loads         the same, but a client loads streams again and again\n"
           "  --dialogue      only the exact dialogue with a healthy cluster, which ends many runs\n"
-          "  --sick          one member is sick; judges the delays at the others. Any 24 seeds in\n"
-          "                  a row have each condition in each role\n"
+          "  --sick          a minority is sick or far; judges the delays at the others. Any 64\n"
+          "                  seeds in a row have each condition in each role\n"
           "  --condition NAME  stopped, frozen, cut-off, full, slow-sync, slow-line, send,\n"
-          "                  send-uneven, send-after-cut, fetch, fetch-large or fetch-after-stop\n"
-          "  --role NAME     follower or leader\n"
+          "                  send-uneven, send-after-cut, fetch, fetch-large, fetch-after-stop;\n"
+          "                  with sites: neighbour, heal, uneven, restart or drawn\n"
+          "  --role NAME     of the sick or far member: follower or leader\n"
           "  --gaps          print the longest delays, and go on after violations\n"
           "  --rare          print how many seeds reach each rare situation; fail below 1 %\n"
           "  --plant NAME    with this bug planted\n"
@@ -108,6 +109,7 @@ static void print_violation(uint64_t seed, const struct run_result *result)
     printf("  What must hold: %s.\n"
            "  Nodes: %s. Event 12.3 is the one that actor 3 issued with counter 12.\n",
            check_meaning(result->check), result->actors);
+    fputs(result->account.text, stdout);
 }
 
 static struct options options_of(const struct command *command, uint64_t seed)
@@ -115,7 +117,7 @@ static struct options options_of(const struct command *command, uint64_t seed)
     struct options options;
     options_from_seed(&options, seed, command->nodes, command->kind);
     if (command->condition >= 0) {
-        options.sickness.condition = (enum condition)command->condition;
+        options_set_condition(&options, (enum condition)command->condition, command->nodes);
     }
     if (command->role >= 0) {
         options.sickness.role = (enum role)command->role;
@@ -144,13 +146,15 @@ static void tell_story(const struct command *command, uint64_t seed, const struc
     struct options options = options_of(command, seed);
     struct run_result result;
     options.story = *story;
+    bool has_account = options.has_sick_member && condition_has_sites(options.sickness.condition);
     if (story->counter > 0) {
         printf("\nThe way of event %" PRIu64 ".%u (*), and what happened to the cluster:\n",
                story->counter, story->actor);
-    } else {
+        run_seed(&options, false, &result);
+    } else if (!has_account) {
         printf("\nWhat happened to the cluster before:\n");
+        run_seed(&options, false, &result);
     }
-    run_seed(&options, false, &result);
     printf("\nEverything that happened: simulation%s", run_kind_option(command->kind));
     if (options.has_sick_member) {
         printf(" --condition %s --role %s", condition_name(options.sickness.condition),
@@ -212,7 +216,8 @@ static int run_seeds(const struct command *command)
                 return 1;
             }
         }
-        if (is_single) {
+        if (is_single && !result.is_violated) {
+            fputs(result.account.text, stdout);
             printf("passed: %.1f virtual seconds, %" PRIu64 " events, %" PRIu64
                    " produces acknowledged, %" PRIu64 " happenings\n"
                    "converged %.2f s after healing, %.1f bytes between machines per event\n"
@@ -290,7 +295,9 @@ static bool set_condition(struct command *command, const char *name)
 static bool is_consistent(const struct command *command)
 {
     if (command->kind == RUN_SICK) {
-        return command->nodes == 0 || (command->nodes >= 3 && command->nodes <= LINKS_FULL_MESH);
+        unsigned nodes_min = command->condition == CONDITION_DRAWN ? 2 : 3;
+        return command->nodes == 0 ||
+               (command->nodes >= nodes_min && command->nodes <= LINKS_FULL_MESH);
     }
     return command->condition < 0 && command->role < 0 && !command->prints_gaps;
 }

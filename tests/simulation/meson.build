@@ -113,6 +113,8 @@ simulation = executable(
     'faults/faults.c',
     'faults/hostile.c',
     'faults/large.c',
+    'faults/layout.c',
+    'faults/layout_account.c',
     'faults/long_faults.c',
     'faults/lost_range.c',
     'faults/pauses.c',
@@ -121,6 +123,7 @@ simulation = executable(
     'faults/scenario.c',
     'faults/sealed_off.c',
     'faults/sick_member.c',
+    'faults/sites.c',
     'faults/upgrade.c',
     'faults/upkeep.c',
     'harness/clean_stop.c',
@@ -165,7 +168,7 @@ simulated_modes = {
   'forgetting': '1..100',
   'timers': '1..80',
   'loads': '1..60',
-  'sick': '1..24',
+  'sick': '1..64',
 }
 foreach mode, seeds : simulated_modes
   test(mode, simulation, args: ['--' + mode, '--seeds', seeds], suite: 'simulation', timeout: 900)

@@ -24,6 +24,21 @@ enum {
     HAND_OVER_MS = 3000,   // its successor waits for its last checkpoint
 };
 
+static const double CROSSINGS_AIM = 1.5;
+
+static bool needs_leader(enum probe_kind kind)
+{
+    return kind == PROBE_NUMBERED || kind == PROBE_BARRIER || kind == PROBE_TIMER;
+}
+
+int64_t gap_bound_ms(enum probe_kind kind, struct hardship hardship)
+{
+    if (kind == PROBE_WORKER && hardship.has_outsiders) {
+        return BACKLOG_MS + 2 * MAX(TARGET_MS, hardship.frame_ms);
+    }
+    return needs_leader(kind) && hardship.has_lost_leader ? LEADER_TARGET_MS : TARGET_MS;
+}
+
 static int64_t worker_bound_ms(enum condition condition)
 {
     switch (condition) {
@@ -43,6 +58,11 @@ static int64_t worker_bound_ms(enum condition condition)
     case CONDITION_FETCH_AFTER_STOP:
         return HAND_OVER_MS;
     case CONDITION_SLOW_LINE:
+    case CONDITION_NEIGHBOUR: // see gap_bound_ms for these
+    case CONDITION_HEAL:
+    case CONDITION_UNEVEN:
+    case CONDITION_RESTART:
+    case CONDITION_DRAWN:
         break;
     }
     return TARGET_MS;
@@ -53,8 +73,7 @@ static int64_t bound_ms(struct sickness sickness, enum probe_kind kind)
     if (kind == PROBE_WORKER) {
         return worker_bound_ms(sickness.condition);
     }
-    bool needs_leader = kind == PROBE_NUMBERED || kind == PROBE_BARRIER || kind == PROBE_TIMER;
-    if (!needs_leader || sickness.role != ROLE_LEADER) {
+    if (!needs_leader(kind) || sickness.role != ROLE_LEADER) {
         return TARGET_MS;
     }
     if (kind == PROBE_TIMER && sickness.condition == CONDITION_SLOW_LINE) {
@@ -72,10 +91,20 @@ void findings_add(struct reason *findings, const char *format, ...)
     va_end(arguments);
 }
 
-void gaps_check(const struct gaps *gaps, struct sickness sickness, struct reason *findings)
+void account_add(struct account *account, const char *format, ...)
+{
+    size_t length = strlen(account->text);
+    va_list arguments;
+    va_start(arguments, format);
+    vsnprintf(account->text + length, sizeof account->text - length, format, arguments);
+    va_end(arguments);
+}
+
+void gaps_check(struct gaps *gaps, struct sickness sickness, struct reason *findings)
 {
     for (enum probe_kind kind = 0; kind < PROBES_MEASURED; kind++) {
-        if (gaps->ms[kind] > bound_ms(sickness, kind)) {
+        gaps->is_exceeded[kind] = gaps->ms[kind] > bound_ms(sickness, kind);
+        if (gaps->is_exceeded[kind]) {
             findings_add(findings, " A %s takes %" PRId64 " ms.", probe_kind_name(kind),
                          gaps->ms[kind]);
         }
@@ -88,7 +117,12 @@ void gap_table_add(struct gap_table *table, struct sickness sickness, const stru
     table->seeds[sickness.condition][sickness.role]++;
     for (unsigned i = 0; i < PROBES_MEASURED; i++) {
         longest->ms[i] = MAX(longest->ms[i], gaps->ms[i]);
+        longest->is_exceeded[i] |= gaps->is_exceeded[i];
     }
+    longest->crossings = MAX(longest->crossings, gaps->crossings);
+    table->crossing_seeds += gaps->crossings > 0;
+    table->seeds_above_aim += gaps->crossings > CROSSINGS_AIM;
+    table->crossings_sum += gaps->crossings;
 }
 
 static void print_row(const struct gap_table *table, struct sickness sickness)
@@ -97,10 +131,13 @@ static void print_row(const struct gap_table *table, struct sickness sickness)
     printf("| %-16s | %-8s | %3" PRIu64 " |", condition_name(sickness.condition),
            role_name(sickness.role), table->seeds[sickness.condition][sickness.role]);
     for (enum probe_kind kind = 0; kind < PROBES_MEASURED; kind++) {
-        printf(" %5.2f%c|", (double)gaps->ms[kind] / 1000,
-               gaps->ms[kind] > bound_ms(sickness, kind) ? '!' : ' ');
+        printf(" %5.2f%c|", (double)gaps->ms[kind] / 1000, gaps->is_exceeded[kind] ? '!' : ' ');
     }
-    printf("\n");
+    if (gaps->crossings > 0) {
+        printf(" %4.2f |\n", gaps->crossings);
+    } else {
+        printf("      |\n");
+    }
 }
 
 void gap_table_print(const struct gap_table *table)
@@ -110,13 +147,19 @@ void gap_table_print(const struct gap_table *table)
     for (unsigned i = 0; i < PROBES_MEASURED; i++) {
         printf(" %s |", probe_kind_name(i));
     }
-    printf("\n|---|---|--:|--:|--:|--:|--:|--:|--:|--:|\n");
+    printf(" crossings |\n|---|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|\n");
     for (unsigned condition = 0; condition < CONDITIONS_COUNT; condition++) {
         for (unsigned role = 0; role < ROLES_COUNT; role++) {
             if (table->seeds[condition][role] > 0) {
                 print_row(table, (struct sickness){condition, role});
             }
         }
+    }
+    if (table->crossing_seeds > 0) {
+        printf("\nA backlog crosses a shared line %.2f times on average, and more than %.1f times "
+               "in %" PRIu64 " of %" PRIu64 " seeds.\n",
+               table->crossings_sum / (double)table->crossing_seeds, CROSSINGS_AIM,
+               table->seeds_above_aim, table->crossing_seeds);
     }
     printf("\n");
 }

@@ -48,6 +48,7 @@ struct probe {
     uint32_t operation;     // of the open request, or NO_OPERATION
     uint32_t timer_request; // in the book
     bool is_answered;
+    bool has_lost_listener;
     bool is_heard;   // the listener has had the event of `produce`
     uint64_t ack_id; // of the latest acknowledgement
     uint64_t awaited_ack_id;
@@ -250,6 +251,8 @@ static void send_request(struct probe *probe)
     }
 }
 
+static void listen(struct probe *probe);
+
 static void on_next(struct happening *happening)
 {
     struct probe *probe = container_of(happening, struct probe, next);
@@ -258,13 +261,17 @@ static void on_next(struct happening *happening)
     probe->operation = NO_OPERATION;
     probe->is_answered = probe->is_heard = false;
     probe->awaited_ack_id = 0;
+    if (has_listener(probe) && !plain_client_is_connected(&probe->listener)) {
+        listen(probe);
+        return;
+    }
     if (probe->asker.machine != machine) {
         plain_client_close(&probe->asker);
     }
     if (plain_client_is_connected(&probe->asker) || plain_client_connect(&probe->asker, machine)) {
         send_request(probe);
     } else {
-        go_on_after(probe, duration_ms(PAUSE_MS_MAX).ns);
+        go_on_after(probe, duration_ms(RETRY_MS).ns);
     }
 }
 
@@ -415,6 +422,15 @@ static void take_slices(struct probe *probe, struct bytes slices)
     }
 }
 
+// The piece of work begins again, and its time goes on.
+static void lose_listener(struct probe *probe)
+{
+    probe->has_lost_listener = true;
+    probe->is_answered = false;
+    plain_client_close(&probe->listener);
+    retry(probe);
+}
+
 static void on_delivery(struct plain_client *client, const struct reply *reply)
 {
     struct probe *probe = container_of(client, struct probe, listener);
@@ -426,6 +442,8 @@ static void on_delivery(struct plain_client *client, const struct reply *reply)
         take_slices(probe, reply->assigned.slices);
     } else if (reply->id > REQUEST_ID) {
         probe->is_heard |= reply->id == probe->awaited_ack_id;
+    } else if (reply->kind == REPLY_ERROR && probe->config.may_lose_other) {
+        lose_listener(probe);
     } else if (reply->kind == REPLY_ERROR) {
         world_violation(probe->world, "gaps", "the healthy m%u ends a subscription: %.*s",
                         client->machine, (int)reply->error.text.length, reply->error.text.data);
@@ -435,10 +453,16 @@ static void on_delivery(struct plain_client *client, const struct reply *reply)
 
 static void on_listener_closed(struct plain_client *client)
 {
+    struct probe *probe = container_of(client, struct probe, listener);
+    if (probe->config.may_lose_other) {
+        lose_listener(probe);
+        return;
+    }
     world_violation(client->world, "gaps", "the healthy m%u closes a connection", client->machine);
 }
 
-// Each worker has a subscription of its own, so that the coordinators differ.
+// Each worker has a subscription of its own, so that the coordinators differ. A tail that resumes
+// must not start at the end, because that start waits for the events of all members.
 static void listen(struct probe *probe)
 {
     const char *name = HISTORY_NAMES[probe->config.kind == PROBE_TIMER ? NAME_FIRED : NAME_JOBS];
@@ -454,11 +478,16 @@ static void listen(struct probe *probe)
         request.attach.definition.entries[0] = entry;
         request.attach.definition.entries_count = 1;
     } else {
-        request.subscribe =
-            (struct request_subscribe){.entries = {entry}, .entries_count = 1, .start = START_END};
+        request.subscribe = (struct request_subscribe){
+            .entries = {entry},
+            .entries_count = 1,
+            .start = probe->has_lost_listener ? START_BEGINNING : START_END};
     }
-    memory_must(plain_client_connect(&probe->listener, probe->config.other) ? 0 : ERR_CLOSED);
-    plain_client_send(&probe->listener, &request);
+    if (plain_client_connect(&probe->listener, probe->config.other)) {
+        plain_client_send(&probe->listener, &request);
+    } else {
+        on_listener_closed(&probe->listener);
+    }
 }
 
 // --- Life --------------------------------------------------------------------------------------
@@ -500,6 +529,13 @@ void probe_free(struct probe *probe)
 int64_t probe_gap_ms(const struct probe *probe)
 {
     return MAX(probe->gap_ns, unfinished_ns(probe)) / 1000000;
+}
+
+int64_t probe_take_gap_ms(struct probe *probe)
+{
+    int64_t gap_ms = probe_gap_ms(probe);
+    probe->gap_ns = 0;
+    return gap_ms;
 }
 
 void probe_reset_gap(struct probe *probe)

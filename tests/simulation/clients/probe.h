@@ -28,6 +28,7 @@ struct probe_config {
     unsigned machine;
     unsigned other;         // PROBE_NO_MACHINE: the work is done when the request is answered
     bool is_direct;         // PROBE_PAIR: the keyed produce goes to the other machine at once
+    bool may_lose_other;    // it subscribes again if the other machine ends the subscription
     uint32_t produce_bytes; // PROBE_IMPORT
     uint32_t produces;
 };
@@ -40,6 +41,8 @@ void probe_free(struct probe *probe); // the outcome of an open request stays un
 
 // Returns the longest time that a piece of work has taken, also the unfinished one.
 int64_t probe_gap_ms(const struct probe *probe);
+// Returns that time, which ends now or has ended since the last call. Forgets the finished work.
+int64_t probe_take_gap_ms(struct probe *probe);
 // Forgets the time that has passed so far.
 void probe_reset_gap(struct probe *probe);
 

@@ -289,6 +289,12 @@ static void run_condition(struct course *course)
     case CONDITION_FETCH_AFTER_STOP:
         run_fetch(course);
         return;
+    case CONDITION_NEIGHBOUR:
+    case CONDITION_HEAL:
+    case CONDITION_UNEVEN:
+    case CONDITION_RESTART:
+    case CONDITION_DRAWN:
+        assert(!condition_has_sites(course->condition));
     }
     world_pass(world, course->duration_ms);
 }
@@ -341,17 +347,19 @@ static void check_causes_kept(const struct course *course, struct reason *findin
     }
 }
 
-void sick_member_run(struct world *world, struct gaps *gaps_out)
+bool sick_member_await_cluster(struct world *world)
 {
-    const struct sickness sickness = world->options.sickness;
-    assert(world->machines_count >= 3 && world->machines_count <= MACHINES_MAX);
     world_pass(world, FOUNDING_MS);
     for (unsigned i = 0; i < world->machines_count; i++) {
         check_numbered_is_available_at(world->machines[i], NUMBERED_AVAILABLE_MS, "at the start");
     }
-    if (!world_pass(world, WARM_UP_MS)) {
-        return;
-    }
+    return world_pass(world, WARM_UP_MS);
+}
+
+void sick_member_run(struct world *world, struct gaps *gaps_out)
+{
+    const struct sickness sickness = world->options.sickness;
+    assert(world->machines_count >= 3 && world->machines_count <= MACHINES_MAX);
     struct course course = {
         .world = world,
         .sick = choose_sick(world),

@@ -4,5 +4,9 @@
 
 #include "tests/simulation/checks/check_gaps.h"
 
-// Brings the condition about, heals it, and judges the gaps. The run's clients must have started.
+// Waits until every member takes numbered produces. The run's clients must have started. Returns
+// false after a violation.
+bool sick_member_await_cluster(struct world *world);
+
+// Brings the condition about, heals it, and judges the gaps.
 void sick_member_run(struct world *world, struct gaps *gaps_out);

@@ -1,6 +1,7 @@
 // Each direction of a connection is one buffer: what was read, what has arrived, what is under way;
 // segments say when the next part of it arrives. A blocked path holds what is under way until it is
-// open again, as TCP would send it again and again.
+// open again, as TCP would send it again and again. On a path with a line, written bytes become
+// segments only when the line carries them.
 #include "tests/simulation/harness/network.h"
 
 #include <assert.h>
@@ -8,6 +9,8 @@
 #include <sys/param.h>
 
 #include "tests/simulation/harness/memory.h"
+
+enum { TURN_NS = 10000000 }; // of one stream on a line
 
 struct segment {
     struct instant at;
@@ -26,6 +29,9 @@ struct stream {
     uint32_t segments_first;
     uint32_t segments_count;
     uint32_t segments_capacity;
+    size_t unsent;         // written, and waiting for the line
+    bool is_end_unsent;    // likewise
+    struct list_node turn; // in the line
     struct instant busy_until;
     struct instant backed_up_until; // bytes that filled the window of a narrow path leave by then
     struct instant written_at;      // of the first segment of the last arrival
@@ -44,6 +50,7 @@ struct connection {
 };
 
 static void on_arrival(struct happening *happening);
+static void on_line_free(struct happening *happening);
 
 void network_init(struct network *network, struct schedule *schedule, struct random *random)
 {
@@ -54,6 +61,8 @@ void network_init(struct network *network, struct schedule *schedule, struct ran
     for (unsigned a = 0; a < HOSTS_WITH_PATHS_MAX; a++) {
         for (unsigned b = 0; b < HOSTS_WITH_PATHS_MAX; b++) {
             network->paths[a][b] = network->sound;
+            network->lines[a][b].next.happen = on_line_free;
+            list_init(&network->lines[a][b].waiting);
         }
     }
 }
@@ -62,6 +71,7 @@ static void connection_free(struct connection *connection)
 {
     for (unsigned i = 0; i < 2; i++) {
         schedule_clear(connection->network->schedule, &connection->streams[i].arrival);
+        list_remove(&connection->streams[i].turn);
         buffer_deinit(&connection->streams[i].bytes);
         free(connection->streams[i].segments);
     }
@@ -76,6 +86,11 @@ void network_deinit(struct network *network)
         struct connection *connection = container_of(link, struct connection, link);
         assert(!connection->ends[0] && !connection->ends[1]);
         connection_free(connection);
+    }
+    for (unsigned a = 0; a < HOSTS_WITH_PATHS_MAX; a++) {
+        for (unsigned b = 0; b < HOSTS_WITH_PATHS_MAX; b++) {
+            schedule_clear(network->schedule, &network->lines[a][b].next);
+        }
     }
 }
 
@@ -109,6 +124,7 @@ void network_connect(struct network *network, struct endpoint *a, unsigned host_
         connection->streams[i].connection = connection;
         connection->streams[i].from = i;
         connection->streams[i].arrival.happen = on_arrival;
+        list_init(&connection->streams[i].turn);
         connection->ends[i]->connection = connection;
         connection->ends[i]->side = i;
     }
@@ -172,6 +188,67 @@ static void stream_push(struct stream *stream, size_t length)
     arm(stream);
 }
 
+static bool has_unsent(const struct stream *stream)
+{
+    return stream->unsent > 0 || stream->is_end_unsent;
+}
+
+static bool is_under_way(const struct stream *stream)
+{
+    return stream->segments_count > 0 || has_unsent(stream);
+}
+
+static void push_unsent(struct stream *stream, size_t length)
+{
+    if (length > 0) {
+        stream->unsent -= length;
+        stream_push(stream, length);
+    }
+    if (stream->unsent == 0 && stream->is_end_unsent) {
+        stream->is_end_unsent = false;
+        stream_push(stream, 0);
+    }
+}
+
+// Sends the unsent bytes at once, or lets them wait for the path's line.
+static void offer(struct stream *stream)
+{
+    struct schedule *schedule = stream->connection->network->schedule;
+    const struct path *path = path_of(stream);
+    if (!path->line) {
+        push_unsent(stream, stream->unsent);
+    } else if (has_unsent(stream) && !path->is_blocked && list_is_empty(&stream->turn)) {
+        list_append(&path->line->waiting, &stream->turn);
+        if (!happening_is_set(&path->line->next)) {
+            schedule_set(schedule, &path->line->next, schedule->now);
+        }
+    }
+}
+
+static void on_line_free(struct happening *happening)
+{
+    struct line *line = container_of(happening, struct line, next);
+    struct list_node *turn = list_first(&line->waiting);
+    if (!turn) {
+        return;
+    }
+    struct stream *stream = container_of(turn, struct stream, turn);
+    struct schedule *schedule = stream->connection->network->schedule;
+    size_t length = MIN(stream->unsent, (size_t)(INT64_C(1024) * TURN_NS / line->ns_per_kib));
+    list_remove(turn);
+    line->carried_bytes += length;
+    stream->busy_until.ns = schedule->now.ns + (int64_t)length * line->ns_per_kib / 1024;
+    schedule_set(schedule, happening, stream->busy_until);
+    push_unsent(stream, length);
+    offer(stream);
+}
+
+static void send_end(struct stream *stream)
+{
+    stream->is_end_unsent = true;
+    offer(stream);
+}
+
 unsigned network_other_host(const struct endpoint *endpoint, unsigned own)
 {
     return endpoint->connection ? endpoint->connection->hosts[!endpoint->side] : own;
@@ -203,7 +280,8 @@ void network_write(struct endpoint *endpoint, struct bytes bytes)
     }
     memory_must(buffer_append(&stream->bytes, bytes));
     stream->is_writer_waiting |= stream_waiting(stream) >= STREAM_WINDOW;
-    stream_push(stream, bytes.length);
+    stream->unsent += bytes.length;
+    offer(stream);
 }
 
 // --- Receiving ---------------------------------------------------------------------------------
@@ -246,7 +324,7 @@ static void on_arrival(struct happening *happening)
     } else if (connection->ends[stream->from]) {
         // Nobody is there any more: the sender learns it.
         reset(connection, stream->from);
-    } else if (connection->streams[0].segments_count + connection->streams[1].segments_count == 0) {
+    } else if (!is_under_way(&connection->streams[0]) && !is_under_way(&connection->streams[1])) {
         connection_free(connection);
     }
 }
@@ -298,7 +376,7 @@ bool network_has_ended(const struct endpoint *endpoint)
 
 bool network_is_under_way(const struct endpoint *endpoint)
 {
-    return endpoint->connection && incoming(endpoint)->segments_count > 0;
+    return endpoint->connection && is_under_way(incoming(endpoint));
 }
 
 // --- Ends --------------------------------------------------------------------------------------
@@ -309,8 +387,8 @@ static void leave(struct endpoint *endpoint)
     connection->ends[endpoint->side] = NULL;
     endpoint->connection = NULL;
     bool is_forgotten = !connection->ends[0] && !connection->ends[1] &&
-                        connection->streams[0].segments_count == 0 &&
-                        connection->streams[1].segments_count == 0;
+                        !is_under_way(&connection->streams[0]) &&
+                        !is_under_way(&connection->streams[1]);
     if (is_forgotten) {
         connection_free(connection);
     }
@@ -321,7 +399,7 @@ void network_close(struct endpoint *endpoint)
     struct connection *connection = endpoint->connection;
     if (connection) {
         if (connection->ends[1 - endpoint->side] && !connection->is_cut) {
-            stream_push(&connection->streams[endpoint->side], 0);
+            send_end(&connection->streams[endpoint->side]);
         }
         leave(endpoint);
     }
@@ -332,6 +410,9 @@ static void drop(struct stream *stream)
 {
     stream->bytes.length = stream->taken + stream->arrived;
     stream->segments_count = 0;
+    stream->unsent = 0;
+    stream->is_end_unsent = false;
+    list_remove(&stream->turn);
     arm(stream);
 }
 
@@ -343,7 +424,7 @@ void network_abort(struct endpoint *endpoint, bool tells)
     }
     drop(&connection->streams[endpoint->side]);
     if (tells && connection->ends[1 - endpoint->side] && !connection->is_cut) {
-        stream_push(&connection->streams[endpoint->side], 0);
+        send_end(&connection->streams[endpoint->side]);
     }
     leave(endpoint);
 }
@@ -435,7 +516,10 @@ void network_paths_changed(struct network *network)
     LIST_FOR_EACH(&network->connections, link)
     {
         struct connection *connection = container_of(link, struct connection, link);
-        arm(&connection->streams[0]);
-        arm(&connection->streams[1]);
+        for (unsigned i = 0; i < 2; i++) {
+            list_remove(&connection->streams[i].turn);
+            offer(&connection->streams[i]);
+            arm(&connection->streams[i]);
+        }
     }
 }

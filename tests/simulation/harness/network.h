@@ -30,11 +30,21 @@ struct endpoint {
     bool is_guest; // a client, or the node's side of it, that is no administrator there
 };
 
+// One direction of a narrow line, which several paths may share. Their connections take turns, so a
+// short message waits only for the bytes of its own connection.
+struct line {
+    int64_t ns_per_kib;
+    uint64_t carried_bytes;
+    struct list_node waiting; // streams, in the order of their turns
+    struct happening next;    // set while it carries something
+};
+
 // One direction between two hosts.
 struct path {
     int64_t latency_ns;
     int64_t jitter_ns;
     int64_t ns_per_kib;           // 0: as wide as it gets
+    struct line *line;            // NULL, or one of the network's; ns_per_kib is 0 then
     bool is_blocked;              // nothing arrives until it is not
     struct instant blocked_until; // when it was that last
     struct instant slow_until;    // the last bytes that left while it was slow arrive by then
@@ -45,6 +55,7 @@ struct network {
     struct random *random;
     struct list_node connections;
     struct path paths[HOSTS_WITH_PATHS_MAX][HOSTS_WITH_PATHS_MAX];
+    struct line lines[HOSTS_WITH_PATHS_MAX][HOSTS_WITH_PATHS_MAX]; // for any path to use
     struct path sound;
     struct path parted;           // between the sides
     unsigned parted_at;           // hosts from it on are on the other side; 0: one side

@@ -388,8 +388,9 @@ static void choose_dialogue(struct options *options, uint64_t seed, unsigned nod
 const char *condition_name(enum condition condition)
 {
     static const char *const NAMES[CONDITIONS_COUNT] = {
-        "stopped", "frozen",      "cut-off",        "full",  "slow-sync",   "slow-line",
-        "send",    "send-uneven", "send-after-cut", "fetch", "fetch-large", "fetch-after-stop"};
+        "stopped",   "frozen",      "cut-off",        "full",    "slow-sync",   "slow-line",
+        "send",      "send-uneven", "send-after-cut", "fetch",   "fetch-large", "fetch-after-stop",
+        "neighbour", "heal",        "uneven",         "restart", "drawn"};
     return NAMES[condition];
 }
 
@@ -398,20 +399,34 @@ const char *role_name(enum role role)
     return role == ROLE_LEADER ? "leader" : "follower";
 }
 
-// Consecutive seeds go through all conditions and roles.
-static void choose_sick(struct options *options, uint64_t seed, unsigned nodes)
+void options_set_condition(struct options *options, enum condition condition, unsigned nodes)
 {
     static const unsigned SIZES[] = {3, 3, 3, 3, 3, 3, 4, 5};
+    static const unsigned DRAWN_SIZES[] = {2, 3, 3, 4, 4, 5, 5, 5, 5, 5, 6, 7};
     struct random random;
-    random_init(&random, seed ^ 0x51c4ULL);
-    unsigned own = SIZES[random_below(&random, sizeof SIZES / sizeof *SIZES)];
+    random_init(&random, options->seed ^ 0x51c4ULL);
+    if (condition == CONDITION_DRAWN) {
+        options->nodes =
+            DRAWN_SIZES[random_below(&random, sizeof DRAWN_SIZES / sizeof *DRAWN_SIZES)];
+    } else if (condition_has_sites(condition)) {
+        options->nodes = 5;
+    } else {
+        options->nodes = SIZES[random_below(&random, sizeof SIZES / sizeof *SIZES)];
+    }
+    options->nodes = nodes > 0 ? nodes : options->nodes;
+    options->sickness.condition = condition;
+    options->replies = chance(&random, 50);
+}
+
+// Consecutive seeds go through all conditions and roles. Half of them draw their layout.
+static void choose_sick(struct options *options, uint64_t seed, unsigned nodes)
+{
+    uint64_t place = seed / ROLES_COUNT % (UINT64_C(2) * CONDITION_DRAWN);
     *options = (struct options){
         .seed = seed,
-        .nodes = nodes > 0 ? nodes : own,
         .scenario = SCENARIO_VOTING,
         .has_sick_member = true,
-        .sickness = {.condition = seed / ROLES_COUNT % CONDITIONS_COUNT,
-                     .role = seed % ROLES_COUNT},
+        .sickness.role = seed % ROLES_COUNT,
         .producers = 3,
         .consumers = 2,
         .numbered = 2,
@@ -423,7 +438,7 @@ static void choose_sick(struct options *options, uint64_t seed, unsigned nodes)
         .recent_bytes = 4 * MIB,
         .walk_bytes = 1 * MIB,
     };
-    options->replies = chance(&random, 50);
+    options_set_condition(options, (enum condition)MIN(place, CONDITION_DRAWN), nodes);
 }
 
 static void choose_mixed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)

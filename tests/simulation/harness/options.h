@@ -39,7 +39,7 @@ enum long_fault {
     LONG_FAULT_LAST_MEMBER,
 };
 
-// The condition of one member (sick_member.h).
+// The condition of one member (sick_member.h), or a layout of sites (layout.h).
 enum condition {
     CONDITION_STOPPED,
     CONDITION_FROZEN,
@@ -53,10 +53,16 @@ enum condition {
     CONDITION_FETCH,            // another member imports events
     CONDITION_FETCH_LARGE,      // in produces of 1 MiB
     CONDITION_FETCH_AFTER_STOP, // or has imported them while this member was stopped
+    // Three members are near each other. Two share a far site, and one of them imports events.
+    CONDITION_NEIGHBOUR, // the other one gets numbered requests
+    CONDITION_HEAL,      // the sites were cut apart, and the links return one by one
+    CONDITION_UNEVEN,    // one of the three has lines that are twice as fast
+    CONDITION_RESTART,   // one of the three restarts
+    CONDITION_DRAWN,     // any layout
 };
-enum { CONDITIONS_COUNT = CONDITION_FETCH_AFTER_STOP + 1 };
+enum { CONDITIONS_COUNT = CONDITION_DRAWN + 1 };
 
-// Of that member, when its condition begins.
+// Of that member, or of a far one, when the condition begins.
 enum role { ROLE_FOLLOWER, ROLE_LEADER };
 enum { ROLES_COUNT = ROLE_LEADER + 1 };
 
@@ -71,6 +77,11 @@ const char *role_name(enum role role);
 static inline bool condition_sends(enum condition condition)
 {
     return condition >= CONDITION_SEND && condition <= CONDITION_SEND_AFTER_CUT;
+}
+
+static inline bool condition_has_sites(enum condition condition)
+{
+    return condition >= CONDITION_NEIGHBOUR;
 }
 
 // What is told of a run while it goes on (narration.h): the way of one event, and what happens to
@@ -90,7 +101,7 @@ enum run_kind {
     RUN_FORGETTING, // short runs that remove events
     RUN_DIALOGUE,   // only the dialogue
     RUN_TIMERS,     // RUN_NUMBERED or RUN_FORGETTING, with timers
-    RUN_SICK,       // one member is sick, and the delays at the others are judged
+    RUN_SICK,       // a minority is sick or far, and the delays at the others are judged
     RUN_LOADS,      // RUN_NUMBERED or RUN_FORGETTING, with repeated loads of streams
 };
 
@@ -185,3 +196,5 @@ static inline bool options_have_crashes(const struct options *options)
 }
 
 void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind);
+// Replaces the condition of a RUN_SICK, and the size of its cluster. `nodes` 0: the seed decides.
+void options_set_condition(struct options *options, enum condition condition, unsigned nodes);

@@ -38,6 +38,7 @@
 #include "tests/simulation/faults/scenario.h"
 #include "tests/simulation/faults/sealed_off.h"
 #include "tests/simulation/faults/sick_member.h"
+#include "tests/simulation/faults/sites.h"
 #include "tests/simulation/faults/upgrade.h"
 #include "tests/simulation/faults/upkeep.h"
 #include "tests/simulation/harness/machine.h"
@@ -520,7 +521,13 @@ static void run_sick(struct world *world, struct run_result *result)
 {
     int64_t converged_ms;
     start_all(world);
-    sick_member_run(world, &result->gaps);
+    if (sick_member_await_cluster(world)) {
+        if (condition_has_sites(world->options.sickness.condition)) {
+            sites_run(world, &result->gaps, &result->account);
+        } else {
+            sick_member_run(world, &result->gaps);
+        }
+    }
     world->is_calm = true;
     if (!world->violation.check && come_to_rest(world, &converged_ms)) {
         result->converged_s = (double)converged_ms / 1000;

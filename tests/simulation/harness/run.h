@@ -20,11 +20,12 @@ struct run_result {
     uint64_t happenings;
     uint64_t events;
     uint64_t acked;
-    uint64_t bytes;     // between machines
-    double copies;      // per event and machine, in steady state
-    struct gaps gaps;   // beside a sick member
-    struct story story; // that the same seed can tell
-    char actors[256];   // which machine is which
+    uint64_t bytes;         // between machines
+    double copies;          // per event and machine, in steady state
+    struct gaps gaps;       // beside a sick member
+    struct story story;     // that the same seed can tell
+    char actors[256];       // which machine is which
+    struct account account; // of a run with sites
 };
 
 void run_seed(const struct options *options, bool is_traced, struct run_result *result_out);
