@@ -26,17 +26,12 @@ enum {
 
 static const double CROSSINGS_AIM = 1.5;
 
-static bool needs_leader(enum probe_kind kind)
-{
-    return kind == PROBE_NUMBERED || kind == PROBE_BARRIER || kind == PROBE_TIMER;
-}
-
 int64_t gap_bound_ms(enum probe_kind kind, struct hardship hardship)
 {
     if (kind == PROBE_WORKER && hardship.has_outsiders) {
         return BACKLOG_MS + 2 * MAX(TARGET_MS, hardship.frame_ms);
     }
-    return needs_leader(kind) && hardship.has_lost_leader ? LEADER_TARGET_MS : TARGET_MS;
+    return probe_kind_needs_leader(kind) && hardship.has_lost_leader ? LEADER_TARGET_MS : TARGET_MS;
 }
 
 static int64_t worker_bound_ms(enum condition condition)
@@ -73,7 +68,7 @@ static int64_t bound_ms(struct sickness sickness, enum probe_kind kind)
     if (kind == PROBE_WORKER) {
         return worker_bound_ms(sickness.condition);
     }
-    if (!needs_leader(kind) || sickness.role != ROLE_LEADER) {
+    if (!probe_kind_needs_leader(kind) || sickness.role != ROLE_LEADER) {
         return TARGET_MS;
     }
     if (kind == PROBE_TIMER && sickness.condition == CONDITION_SLOW_LINE) {

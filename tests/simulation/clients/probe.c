@@ -76,9 +76,7 @@ static void go_on_after(struct probe *probe, int64_t ns)
 
 static bool has_listener(const struct probe *probe)
 {
-    enum probe_kind kind = probe->config.kind;
-    return probe->config.other != PROBE_NO_MACHINE &&
-           (kind == PROBE_TAIL || kind == PROBE_TIMER || kind == PROBE_WORKER);
+    return probe->config.other != PROBE_NO_MACHINE && probe_kind_listens(probe->config.kind);
 }
 
 // --- Requests ----------------------------------------------------------------------------------
@@ -257,6 +255,9 @@ static void on_next(struct happening *happening)
 {
     struct probe *probe = container_of(happening, struct probe, next);
     unsigned machine = probe->step == PAIR_ELSEWHERE ? probe->config.other : probe->config.machine;
+    if (probe->config.kind == PROBE_IMPORT && probe->produces_done == probe->config.produces) {
+        return; // its machine has closed the connection after the import
+    }
     probe->began_at = instant_earlier(probe->began_at, probe->world->schedule.now);
     probe->operation = NO_OPERATION;
     probe->is_answered = probe->is_heard = false;
@@ -312,6 +313,7 @@ static void finish_if_done(struct probe *probe)
 static void retry(struct probe *probe)
 {
     plain_client_close(&probe->asker);
+    probe->is_answered = false;
     probe->step = probe->step == PAIR_KEYED ? PAIR_ELSEWHERE : PAIR_PLAIN;
     go_on_after(probe, duration_ms(RETRY_MS).ns);
 }
@@ -426,7 +428,6 @@ static void take_slices(struct probe *probe, struct bytes slices)
 static void lose_listener(struct probe *probe)
 {
     probe->has_lost_listener = true;
-    probe->is_answered = false;
     plain_client_close(&probe->listener);
     retry(probe);
 }
@@ -523,6 +524,15 @@ void probe_free(struct probe *probe)
         plain_client_deinit(&probe->listener);
         free(probe->pairs);
         free(probe);
+    }
+}
+
+void probe_note_power_loss(struct probe *probe, unsigned machine)
+{
+    if (has_listener(probe) && probe->config.other == machine) {
+        lose_listener(probe);
+    } else if (probe->config.machine == machine) {
+        retry(probe);
     }
 }
 

@@ -35,9 +35,23 @@ struct probe_config {
 
 const char *probe_kind_name(enum probe_kind kind);
 
+static inline bool probe_kind_needs_leader(enum probe_kind kind)
+{
+    return kind == PROBE_NUMBERED || kind == PROBE_BARRIER || kind == PROBE_TIMER;
+}
+
+// Whether its work ends at the other machine.
+static inline bool probe_kind_listens(enum probe_kind kind)
+{
+    return kind == PROBE_TAIL || kind == PROBE_TIMER || kind == PROBE_WORKER;
+}
+
 // Starts at once.
 struct probe *probe_new(struct world *world, struct probe_config config);
 void probe_free(struct probe *probe); // the outcome of an open request stays unknown
+
+// Drops its connections to a machine that has lost its power, as a client's timeout would.
+void probe_note_power_loss(struct probe *probe, unsigned machine);
 
 // Returns the longest time that a piece of work has taken, also the unfinished one.
 int64_t probe_gap_ms(const struct probe *probe);

@@ -13,12 +13,12 @@ enum {
     IMPORT_KBIT = 80000, // see PROBE_IMPORT
     NEAR_DELAY_MS_MAX = 10,
     NEAR_RATE_FACTOR = 3, // a well-connected member gets backlogs so much faster than they arrive
-    BACKLOG_MS_MIN = 10000,
-    BACKLOG_MS_MAX = 16000,
-    IMPORT_BYTES_MAX = 14 * MIB,
+    BACKLOG_MS_MIN = 9000,
+    BACKLOG_MS_MAX = 13000,
+    IMPORT_BYTES_MAX = 12 * MIB,
     UNHINDERED_IMPORT_BYTES = 4 * MIB,
-    FAULTS_FROM_MS = 1500,
-    FAULTS_UNTIL_MS = 6000, // so that much of the backlog is left afterwards
+    FAULTS_FROM_MS = 1000,
+    FAULTS_UNTIL_MS = 4000, // so that much of the backlog is left afterwards
     KINDS_PLAIN = 1 << PROBE_PLAIN,
     KINDS_NUMBERED =
         1 << PROBE_NUMBERED | 1 << PROBE_BARRIER | 1 << PROBE_VERSION | 1 << PROBE_TIMER,

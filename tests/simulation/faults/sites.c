@@ -225,6 +225,19 @@ static void start_again(struct course *course, const struct layout_restart *plan
     tell(course, course->machines[plan->seat], "starts");
 }
 
+static void tell_probes(const struct course *course, unsigned machine)
+{
+    for (unsigned seat = 0; seat < course->layout.seats_count; seat++) {
+        for (unsigned kind = 0; kind <= PROBES_MEASURED; kind++) {
+            struct probe *probe =
+                kind < PROBES_MEASURED ? course->probes[seat][kind] : course->imports[seat];
+            if (probe) {
+                probe_note_power_loss(probe, machine);
+            }
+        }
+    }
+}
+
 // Returns the next step, or the same.
 static enum restart_step step_restart(struct course *course, const struct layout_restart *plan,
                                       struct restart *restart)
@@ -242,6 +255,9 @@ static enum restart_step step_restart(struct course *course, const struct layout
             return RESTART_RESIGNING;
         }
         machine_crash(machine, plan->kind == STOP_CRASH);
+        if (plan->kind == STOP_POWER_LOSS) {
+            tell_probes(course, machine->index);
+        }
         return RESTART_DOWN;
     case RESTART_RESIGNING:
         if (!clean_stop_resign(machine) && waited_ms < CLEAN_STOP_RESIGN_MS) {
@@ -449,6 +465,18 @@ static unsigned watch_leader(struct course *course)
     return seats;
 }
 
+// A leader that still reaches a majority stays, and nobody relays requests to it. Returns the seats
+// that then have no leader, whatever the backlog.
+static unsigned find_leaderless(const struct course *course, unsigned leader)
+{
+    if (leader == 0) {
+        return 0;
+    }
+    unsigned seat = (unsigned)__builtin_ctz(leader);
+    unsigned seats = find_unreached(&course->layout, seat) | find_cut_off(course, seat);
+    return layout_is_majority(&course->layout, layout_all(&course->layout) & ~seats) ? seats : 0;
+}
+
 static void note_gap(struct course *course, unsigned seat, enum probe_kind kind,
                      struct hardship hardship)
 {
@@ -471,6 +499,7 @@ static void watch_gaps(struct course *course)
     const struct layout *layout = &course->layout;
     unsigned judged = find_judged(course);
     unsigned leader = watch_leader(course);
+    unsigned leaderless = find_leaderless(course, leader);
     const struct hardship hardship = {
         .frame_ms = (int64_t)FRAME_BYTES * 8 / layout_slowest_kbit(layout, layout_all(layout)),
     };
@@ -479,9 +508,9 @@ static void watch_gaps(struct course *course)
     for (unsigned seat = 0; seat < layout->seats_count; seat++) {
         for (enum probe_kind kind = 0; seats_have(layout->near, seat) && kind < PROBES_MEASURED;
              kind++) {
-            bool listens = kind == PROBE_TAIL || kind == PROBE_TIMER || kind == PROBE_WORKER;
-            if (seats_have(judged, seat) &&
-                (!listens || seats_have(judged, listener_of(layout, seat)))) {
+            unsigned seats = probe_kind_needs_leader(kind) ? judged & ~leaderless : judged;
+            if (seats_have(seats, seat) &&
+                (!probe_kind_listens(kind) || seats_have(seats, listener_of(layout, seat)))) {
                 note_gap(course, seat, kind, hardship);
             } else {
                 probe_reset_gap(course->probes[seat][kind]);
@@ -490,7 +519,7 @@ static void watch_gaps(struct course *course)
     }
 }
 
-// Tells each gap that exceeds its bound, and otherwise the worst one of each kind of work.
+// Tells the worst gap of each member if it exceeds its bound.
 static void report_gaps(const struct course *course, enum probe_kind kind, struct reason *findings)
 {
     bool is_exceeded = course->gaps->is_exceeded[kind];
@@ -521,7 +550,7 @@ static void judge(const struct course *course)
         report_gaps(course, kind, &findings);
     }
     if (findings.text[0] != '\0') {
-        world_violation(course->world, "gaps", "%u members have a backlog (%s, %s).%s",
+        world_violation(course->world, "gaps", "A cluster of %u has a backlog (%s, %s).%s",
                         course->layout.seats_count, condition_name(sickness.condition),
                         role_name(sickness.role), findings.text);
     }
