@@ -638,8 +638,7 @@ void sites_run(struct world *world, struct gaps *gaps_out, struct account *accou
     await_imports(&course);
     scenario_mend_paths(world);
     world_trace(world, "healed", 0, 0, 0);
-    for (int64_t end_ms = course.now_ms + HEALED_MS; course.now_ms < end_ms;) {
-        world_pass(world, POLL_MS);
+    for (int64_t ms = 0; ms < HEALED_MS && world_pass(world, POLL_MS); ms += POLL_MS) {
         course.now_ms += POLL_MS;
         watch_causes(&course);
         watch_gaps(&course);
