@@ -17,11 +17,13 @@ from types import SimpleNamespace
 
 from harness import metrics
 from harness.cluster import Cluster, Member, Node
-from harness.http_requests import LINES, ask
+from harness.http_requests import LINES, ask, post
 from harness.nginx import start_nginx
 from harness.released import Programs
+from harness.sick_node import cluster_on_small_disks, fill_disk
 from harness.weir_test import (
     SERVER,
+    SLOWNESS,
     Process,
     Server,
     event_key,
@@ -313,6 +315,31 @@ def an_effect_waits_for_its_cause_also_over_a_kill(folder: str) -> None:
 
         shop.supply()
         shop.cluster.proxy.heal()
+        expect_all_in_order(shop, readers)
+        expect_nothing_skipped(shop)
+
+
+@slow_test
+def an_effect_waits_for_its_cause_while_the_disk_is_too_full_to_fetch_it(folder: str) -> None:
+    """A timer at node 1 tells when the disk has been full for longer than cluster_timeout."""
+    timeout_seconds = 4 * SLOWNESS
+    with cluster_on_small_disks(os.path.join(folder, "disks"), start=False) as cluster:
+        for member in cluster.nodes.values():
+            member.options = [f"--cluster-timeout={timeout_seconds}s"]
+        shop, node = Shop(cluster), cluster[3]
+        cluster.start()
+        shop.note(1, NUMBERED)
+        readers = start_readers(shop, tail)
+        shop.withholds = True
+        shop.sell(((PLAIN, ON_ALL_NODES),))
+        fill_disk(node)
+        wait_until(lambda: node.has_alarm("disk_full"), "node 3 is full", PATIENCE)
+        shop.supply()
+
+        timer = f"/events/alarm?delay={timeout_seconds + 1}s"
+        wait_until(lambda: post(cluster[1], timer, status=None).status == 201, "a timer", PATIENCE)
+        ask(cluster[1], "GET", "/events/alarm?follow&limit=1", seconds=PATIENCE)
+        os.remove(os.path.join(node.folder, "filler"))
         expect_all_in_order(shop, readers)
         expect_nothing_skipped(shop)
 
