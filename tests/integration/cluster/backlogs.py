@@ -1,4 +1,4 @@
-"""Three members of which one is sick, the clients of all three, and backlogs on their lines.
+"""Three or five members of which one is sick, their clients, and backlogs on their lines.
 
 test_backlog.py and tests/bench/sick_member share this.
 """
@@ -47,6 +47,20 @@ def import_events(
 
 
 # --- Clients of the healthy members ---------------------------------------------------------------
+
+
+class Plain(Client):
+    """Keeps no connection, so it can begin right after its node's start."""
+
+    kind = "plain"
+
+    def step(self, value: str) -> None:
+        def is_stored() -> bool:
+            answer = post(self.node, f"/events{self.namespace}", value, status=None)
+            expect(answer.status in (201, 503), "a plain produce has failed", answer)
+            return bool(answer.status == 201)
+
+        wait_until(is_stored, "a plain produce is stored", PATIENCE)
 
 
 class Numbered(steady_clients.Numbered):
@@ -114,6 +128,7 @@ class WorkerOfSick(steady_clients.Worker):
 
 
 KINDS = (steady_clients.Plain, Tail, Numbered, VersionRead, Timer, Worker)
+KINDS_AFTER_RESTART = (Plain, *KINDS[1:])
 
 
 # --- The client of the sick member ----------------------------------------------------------------
@@ -146,15 +161,41 @@ class KeyedWriter:
 # --- The cluster ----------------------------------------------------------------------------------
 
 
-class Trio:
-    """A cluster on NarrowLines. If the sick member follows, the first healthy member leads."""
+class Members:
+    """A cluster on NarrowLines, with a sick member and a healthy majority."""
+
+    def __init__(self, cluster: Cluster, sick: Node, healthy: list[Node]) -> None:
+        self.cluster, self.sick, self.healthy = cluster, sick, healthy
+        self.lines: NarrowLines = cluster.proxy
+
+    @contextlib.contextmanager
+    def clients(
+        self, kinds: Iterable[type[Client]] = KINDS, nodes: list[Node] | None = None
+    ) -> Iterator[list[Client]]:
+        """Runs a client of each kind at each healthy member, or at these. Each has made a step."""
+        nodes = nodes or self.healthy
+        places = list(zip(nodes, nodes[1:] + nodes[:1], strict=True))
+        with running([kind(*place, self.sick) for kind in kinds for place in places]) as clients:
+            wait_until(lambda: have_made(clients, [1] * len(clients)), "first steps", PATIENCE)
+            yield clients
+
+    @contextlib.contextmanager
+    def keyed_writer(self, node: Node | None = None) -> Iterator[KeyedWriter]:
+        """Writes at the sick member, or at this one."""
+        writer = KeyedWriter(node or self.sick)
+        writer.thread.start()
+        try:
+            yield writer
+        finally:
+            writer.stopping.set()
+
+
+class Trio(Members):
+    """If the sick member follows, the first healthy member leads."""
 
     def __init__(self, cluster: Cluster, role: str) -> None:
-        self.cluster = cluster
-        self.lines: NarrowLines = cluster.proxy
         nodes = leader_and_followers(cluster)
-        self.sick: Node = nodes.pop({"leader": 0, "follower": 2}[role])
-        self.healthy: list[Node] = nodes
+        super().__init__(cluster, nodes.pop({"leader": 0, "follower": 2}[role]), nodes)
 
     def limit_sick_lines(self, mbit: float, second_mbit: float | None = None) -> None:
         for node, rate in zip(self.healthy, (mbit, second_mbit or mbit), strict=True):
@@ -175,28 +216,56 @@ class Trio:
         carried = self.lines.carried_bytes()
         return [carried[node.number, self.sick.number] for node in self.healthy]
 
-    @contextlib.contextmanager
-    def clients(self, kinds: Iterable[type[Client]] = KINDS) -> Iterator[list[Client]]:
-        """Runs a client of each kind at each healthy member. Each has made a step at the start."""
-        places = (self.healthy, self.healthy[::-1])
-        clients = [kind(node, peer, self.sick) for kind in kinds for node, peer in places]
-        try:
-            for client in clients:
-                client.thread.start()
-            wait_until(lambda: have_made(clients, [1] * len(clients)), "first steps", PATIENCE)
-            yield clients
-        finally:
-            for client in clients:
-                client.stopping.set()
 
-    @contextlib.contextmanager
-    def keyed_writer(self) -> Iterator[KeyedWriter]:
-        writer = KeyedWriter(self.sick)
-        writer.thread.start()
-        try:
-            yield writer
-        finally:
-            writer.stopping.set()
+class Sites(Members):
+    """Five members: three healthy ones, and a far pair of the sick member and its neighbour.
+
+    If the pair follows, the first healthy member leads. Otherwise the neighbour does.
+    """
+
+    def __init__(self, cluster: Cluster, role: str, mbit: float) -> None:
+        nodes = leader_and_followers(cluster, voters=5)
+        self.neighbour: Node = nodes.pop({"leader": 0, "follower": 4}[role])
+        super().__init__(cluster, nodes.pop(), nodes)
+        self.far = [self.neighbour, self.sick]
+        for node in self.healthy:
+            self.limit_far_lines(node, mbit)
+
+    def limit_far_lines(self, node: Node, mbit: float) -> None:
+        for far in self.far:
+            self.lines.limit(far.number, node.number, mbit)
+
+    def cut(self) -> list[tuple[int, int]]:
+        """Parts the sites. Returns their lines from the far side, by healthy member."""
+        near, far = ([node.number for node in site] for site in (self.healthy, self.far))
+        self.lines.part(near, far)
+        return [(sender, receiver) for receiver in near for sender in far]
+
+    def write_effect(self) -> None:
+        """Stores an event at the neighbour that has all of the sick member's events as causes."""
+        post(self.sick, "/events/marker")
+        ask(self.neighbour, "GET", "/events/marker?follow&limit=1", seconds=PATIENCE)
+        post(self.neighbour, "/events/effect")
+
+    def wait_for_effect(self, node: Node) -> None:
+        """Returns when the node has stored that event, which it cannot show yet."""
+
+        def has_stored() -> bool:
+            return bool(ask(node, "GET", "/namespaces?namespace=/effect").body.strip())
+
+        wait_until(has_stored, f"node {node.number} has stored the effect", PATIENCE)
+
+
+@contextlib.contextmanager
+def running(clients: list[Client]) -> Iterator[list[Client]]:
+    """Starts the clients, and tells them to stop at the end."""
+    try:
+        for client in clients:
+            client.thread.start()
+        yield clients
+    finally:
+        for client in clients:
+            client.stopping.set()
 
 
 def have_made(clients: list[Client], steps: list[int]) -> bool:

@@ -15,12 +15,15 @@ from concurrent.futures import ThreadPoolExecutor
 from backlogs import (
     EVENT_BYTES,
     IMPORTED,
+    KINDS_AFTER_RESTART,
     MB,
     KeyedWriter,
+    Sites,
     Trio,
     have_made,
     import_events,
     produce_keyed,
+    running,
 )
 from harness import metrics
 from harness.cluster import Cluster
@@ -87,15 +90,15 @@ class Backlog:
 
         return wait_until(is_met, what, 2 * PATIENCE)
 
-    def wait_until_flowing(self):
+    def wait_until_flowing(self, flowed=2 * MB):
         """By then, the buffers of the lines are full, and unequal lines have drifted apart."""
 
         def has_flowed():
             carried = self.trio.lines.carried_bytes() - self.carried_before
             numbers = [node.number for node in self.receivers]
-            return any(size > 2 * MB for (_, to), size in carried.items() if to in numbers)
+            return any(size > flowed for (_, to), size in carried.items() if to in numbers)
 
-        self.wait_until(has_flowed, "2 MB have flowed")
+        self.wait_until(has_flowed, f"{flowed // MB} MB have flowed")
 
     def wait_for_steps(self, clients):
         goals = [len(client.step_ends) + STEPS for client in clients]
@@ -341,6 +344,77 @@ def the_others_go_on_while_the_leader_has_large_produces_to_fetch(folder):
     with open_trio(folder, "leader") as trio, trio.clients() as clients:
         backlog = Backlog.to_fetch(trio, produce_bytes=MB)
         expect_healthy_members_go_on(trio, clients, backlog, has_led=True)
+
+
+# --- Five members in two sites --------------------------------------------------------------------
+
+
+@contextlib.contextmanager
+def open_sites(folder):
+    with Cluster(folder, 5, proxy=NarrowLines) as cluster:
+        yield Sites(cluster, "follower", MBIT)
+
+
+@test
+def three_go_on_while_the_neighbour_of_a_far_importer_makes_keyed_produces(folder):
+    with open_sites(folder) as sites, sites.clients() as clients:
+        backlog = Backlog.to_send(sites)
+        sites.write_effect()
+        with sites.keyed_writer(sites.neighbour) as writer:
+            backlog.wait_until(lambda: writer.statuses, "the first keyed produce has ended")
+            backlog.wait_for_steps(clients)
+            finish(backlog, clients, writer)
+
+
+@slow_test
+def three_go_on_while_a_far_pair_returns_from_a_cut_link_by_link(folder):
+    """The first healthy member gets the neighbour's effect before the others have a link."""
+    with open_sites(folder) as sites, sites.clients() as clients:
+        first, *others = sites.cut()
+        backlog = Backlog.to_send(sites)
+        sites.write_effect()
+        sites.lines.rejoin_pair(*first)
+        for node in sites.healthy:
+            sites.wait_for_effect(node)
+        for line in others:
+            carried = sites.lines.carried_bytes()[line]
+            sites.lines.rejoin_pair(*line)
+            backlog.wait_until(
+                lambda x=line, c=carried: sites.lines.carried_bytes()[x] > c, "a link"
+            )
+        backlog.wait_for_steps(clients)
+        finish(backlog, clients)
+
+
+@slow_test
+def three_go_on_while_one_of_them_has_faster_lines_to_a_far_importer(folder):
+    with open_sites(folder) as sites, sites.clients() as clients:
+        sites.limit_far_lines(sites.healthy[1], 2 * MBIT)
+        backlog = Backlog.to_send(sites)
+        backlog.wait_until_flowing(4 * MB)
+        backlog.wait_for_steps(clients)
+        finish(backlog, clients)
+
+
+@slow_test
+def one_of_three_serves_after_a_restart_while_it_holds_back_an_effect_of_a_far_pair(folder):
+    for name in ("stop", "kill"):
+        with open_sites(os.path.join(folder, name)) as sites:
+            peer, _, node = sites.healthy
+            later = [kind(node, peer, sites.sick) for kind in KINDS_AFTER_RESTART]
+            with sites.clients(nodes=sites.healthy[:2]) as clients:
+                backlog = Backlog.to_send(sites)
+                sites.write_effect()
+                sites.wait_for_effect(node)
+                backlog.wait_for_steps(clients)
+                if name == "kill":
+                    node.kill()
+                else:
+                    node.stop(PATIENCE)
+                node.start()
+                with running(later):
+                    backlog.wait_for_steps(clients + later)
+                    finish(backlog, clients + later)
 
 
 if __name__ == "__main__":

@@ -5,6 +5,7 @@ however little the sender queues. Here a line holds about 100 kB, and the sender
 """
 
 import collections
+import itertools
 import socket
 import time
 
@@ -25,6 +26,7 @@ class NarrowLines(FaultProxy):
     def __init__(self) -> None:
         self.bytes_per_second: dict[Line, float] = {}
         self.free_at: dict[Line, float] = collections.defaultdict(float)
+        self.shared: dict[Line, Line] = {}  # the line whose time it uses
         self.carried: dict[Line, int] = collections.Counter()
         super().__init__()
 
@@ -33,6 +35,18 @@ class NarrowLines(FaultProxy):
         with self.lock:
             for line in ((one, other), (other, one)):
                 self.bytes_per_second[line] = mbit * 1e6 / 8
+
+    def share(self, site: list[int], other_site: list[int]) -> None:
+        """Lets all lines between the sites take turns, as if they were one line."""
+        with self.lock:
+            for senders, receivers in ((site, other_site), (other_site, site)):
+                for line in itertools.product(senders, receivers):
+                    self.shared[line] = (senders[0], receivers[0])
+
+    def rejoin_pair(self, one: int, other: int) -> None:
+        """Undoes part() for these two nodes."""
+        with self.lock:
+            self.parted.discard(frozenset((one, other)))
 
     def lift_limits(self) -> None:
         with self.lock:
@@ -55,6 +69,7 @@ class NarrowLines(FaultProxy):
         self.carried[line] += len(data)
         start = time.monotonic()
         if rate := self.bytes_per_second.get(line):
+            line = self.shared.get(line, line)
             start = max(start, self.free_at[line])
             self.free_at[line] = start + len(data) / rate
         rule = self._rule_of(pair, flow)
