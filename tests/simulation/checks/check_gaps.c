@@ -31,7 +31,11 @@ int64_t gap_bound_ms(enum probe_kind kind, struct hardship hardship)
     if (kind == PROBE_WORKER && hardship.has_outsiders) {
         return BACKLOG_MS + 2 * MAX(TARGET_MS, hardship.frame_ms);
     }
-    return probe_kind_needs_leader(kind) && hardship.has_lost_leader ? LEADER_TARGET_MS : TARGET_MS;
+    if (!probe_kind_needs_leader(kind) || !hardship.has_lost_leader) {
+        return TARGET_MS + (hardship.is_drawn ? hardship.frame_ms : 0);
+    }
+    // A far leader hears of its backlog behind one frame, and its resignation waits behind another.
+    return LEADER_TARGET_MS * (hardship.has_cut_leader ? 2 : 1) + 2 * hardship.frame_ms;
 }
 
 static int64_t worker_bound_ms(enum condition condition)

@@ -400,10 +400,31 @@ static void on_asker_closed(struct plain_client *client)
 
 // --- The tail or worker ------------------------------------------------------------------------
 
+// After the coordinator has moved, "up to" would acknowledge only that one event.
+static void acknowledge(struct probe *probe, const struct version_vector *jobs)
+{
+    enum { RANGE_BYTES = 18 };
+    uint8_t *ranges = memory_new(MAX(jobs->count, 1), RANGE_BYTES);
+    for (uint32_t i = 0; i < jobs->count; i++) {
+        uint8_t *range = ranges + (size_t)i * RANGE_BYTES;
+        store_be16(range, jobs->entries[i].actor);
+        store_be64(range + 2, 1);
+        store_be64(range + 10, jobs->entries[i].counter);
+    }
+    const struct request request = {
+        .kind = REQUEST_ACK,
+        .id = ++probe->ack_id,
+        .ack = {.attachment = REQUEST_ID,
+                .ranges = bytes_of(ranges, (size_t)jobs->count * RANGE_BYTES)},
+    };
+    plain_client_send(&probe->listener, &request);
+    free(ranges);
+}
+
 static void take_slices(struct probe *probe, struct bytes slices)
 {
     struct request credit = {.kind = REQUEST_CREDIT, .id = REQUEST_ID};
-    struct request ack = {.kind = REQUEST_ACK};
+    struct version_vector jobs = {0};
     struct events events;
     struct received_event event;
     bool has_own = false;
@@ -411,17 +432,18 @@ static void take_slices(struct probe *probe, struct bytes slices)
     while (events_next(&events, &event) == 0) {
         causes_note_shown(probe->world, probe->config.other, event.id, 0);
         has_own |= history_event_read(&event.fields, event.id.counter).produce == probe->produce;
-        ack.ack = (struct request_ack){.attachment = REQUEST_ID, .up_to = event.id};
+        int err = version_vector_raise(&jobs, event.id.actor, event.id.counter);
+        assert(err == 0);
     }
     credit.credit.bytes = slices.length;
     plain_client_send(&probe->listener, &credit);
     if (probe->config.kind == PROBE_WORKER) {
-        ack.id = ++probe->ack_id;
-        probe->awaited_ack_id = has_own ? ack.id : probe->awaited_ack_id;
-        plain_client_send(&probe->listener, &ack);
+        acknowledge(probe, &jobs);
+        probe->awaited_ack_id = has_own ? probe->ack_id : probe->awaited_ack_id;
     } else {
         probe->is_heard |= has_own;
     }
+    version_vector_deinit(&jobs);
 }
 
 // The piece of work begins again, and its time goes on.

@@ -7,6 +7,8 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "replication/series_status.h"
+#include "server/cluster/cluster_state.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "tests/simulation/clients/numbered_client.h"
@@ -27,7 +29,7 @@ enum {
     DEAD_LINK_MS = 2000,    // the others keep the links of a member that has lost its power
     STOP_MS_MAX = 3000,
     ARRIVAL_MS_MIN = 30000,
-    FRAME_BYTES = 256 * KIB + STREAM_WINDOW,
+    FRAME_BYTES = 256 * KIB,
 };
 
 enum restart_step {
@@ -62,8 +64,12 @@ struct course {
     struct probe *probes[SEATS_MAX][PROBES_MEASURED];
     struct probe *imports[SEATS_MAX];
     struct restart restarts[RESTARTS_MAX];
+    bool has_restarted;
+    unsigned unjudged; // seats whose produces may wait for a whole backlog after a crash
     const struct machine *leader;
+    unsigned far_leader;         // the seat of the last leader that was not near, as a set
     int64_t leader_lost_ms;      // the last time at which it was not well-connected
+    int64_t leader_cut_ms;       // the last time at which that member was cut off or absent
     int64_t outsiders_ms;        // the last time at which any member was not
     uint64_t skipped[SEATS_MAX]; // causes, in this life of the machine
     struct gap worst[SEATS_MAX][PROBES_MEASURED]; // by their share of the bound
@@ -220,6 +226,11 @@ static void start_again(struct course *course, const struct layout_restart *plan
     int64_t linked_ms = plan->kind == STOP_POWER_LOSS ? plan->at_ms + DEAD_LINK_MS : 0;
     restart->back_ms = MAX(course->now_ms, linked_ms) + STARTED_MS +
                        (unheard != 0 ? course->world->options.start_wait_ms : 0);
+    // Only the members that have run all the time know which jobs they have forwarded to it.
+    if (plan->kind != STOP_CLEAN && (unheard != 0 || course->has_restarted)) {
+        course->unjudged |= 1u << plan->seat;
+    }
+    course->has_restarted = true;
     course->skipped[plan->seat] = 0;
     machine_start(machine_at(course, plan->seat));
     tell(course, course->machines[plan->seat], "starts");
@@ -400,11 +411,26 @@ static int64_t catch_up_ms(const struct course *course, int64_t absent_ms)
                                                                                   : 0;
 }
 
+// Seven members have five voters, so a majority of the members may have only two.
+static bool have_most_voters(const struct course *course, unsigned seats)
+{
+    struct series_status series = {0};
+    uint32_t count = 0;
+    replica_series(machine_at(course, (unsigned)__builtin_ctz(seats))->service->cluster->replica,
+                   &series);
+    for (unsigned seat = 0; seat < course->layout.seats_count; seat++) {
+        for (uint32_t i = 0; seats_have(seats, seat) && i < series.voters.count; i++) {
+            count += series.voters.items[i].actor == machine_at(course, seat)->identity.actor;
+        }
+    }
+    return 2 * count > series.voters.count;
+}
+
 // Returns the seats that are a well-connected majority now, or 0.
 static unsigned find_judged(const struct course *course)
 {
     const struct layout *layout = &course->layout;
-    unsigned seats = layout->near & ~find_absent(course);
+    unsigned seats = layout->near & ~find_absent(course) & ~course->unjudged;
     for (const struct layout_cut *cut = layout->cuts; cut < layout->cuts + layout->cuts_count;
          cut++) {
         int64_t until_ms = 0;
@@ -419,7 +445,7 @@ static unsigned find_judged(const struct course *course)
             seats &= layout_is_majority(layout, seats & cut->side) ? cut->side : ~cut->side;
         }
     }
-    return layout_is_majority(layout, seats) ? seats : 0;
+    return layout_is_majority(layout, seats) && have_most_voters(course, seats) ? seats : 0;
 }
 
 static bool are_all_lines_up(const struct course *course)
@@ -485,6 +511,7 @@ static void note_gap(struct course *course, unsigned seat, enum probe_kind kind,
     struct gap *worst = &course->worst[seat][kind];
     int64_t began_ms = gap.ended_ms - gap.ms - POLL_MS;
     hardship.has_lost_leader = course->leader_lost_ms >= began_ms;
+    hardship.has_cut_leader = course->leader_cut_ms >= began_ms;
     hardship.has_outsiders = course->outsiders_ms >= began_ms;
     gap.bound_ms = gap_bound_ms(kind, hardship);
     course->gaps->ms[kind] = MAX(course->gaps->ms[kind], gap.ms);
@@ -501,9 +528,17 @@ static void watch_gaps(struct course *course)
     unsigned leader = watch_leader(course);
     unsigned leaderless = find_leaderless(course, leader);
     const struct hardship hardship = {
-        .frame_ms = (int64_t)FRAME_BYTES * 8 / layout_slowest_kbit(layout, layout_all(layout)),
+        .is_drawn = course->world->options.sickness.condition == CONDITION_DRAWN,
+        .frame_ms = (int64_t)(MAX(FRAME_BYTES, layout->produce_bytes) + STREAM_WINDOW) * 8 /
+                    layout_slowest_kbit(layout, layout_all(layout)),
     };
     course->leader_lost_ms = leader & judged ? course->leader_lost_ms : course->now_ms;
+    course->far_leader = leader & ~layout->near ? leader : course->far_leader;
+    if (course->far_leader != 0 &&
+        ((course->far_leader & find_absent(course)) ||
+         find_cut_off(course, (unsigned)__builtin_ctz(course->far_leader)))) {
+        course->leader_cut_ms = course->now_ms;
+    }
     course->outsiders_ms = judged == layout_all(layout) ? course->outsiders_ms : course->now_ms;
     for (unsigned seat = 0; seat < layout->seats_count; seat++) {
         for (enum probe_kind kind = 0; seats_have(layout->near, seat) && kind < PROBES_MEASURED;
@@ -613,6 +648,7 @@ void sites_run(struct world *world, struct gaps *gaps_out, struct account *accou
                             .account = account,
                             .gaps = gaps_out,
                             .leader_lost_ms = INT64_MIN,
+                            .leader_cut_ms = INT64_MIN,
                             .outsiders_ms = INT64_MIN};
     layout_draw(&world->options, &course.layout);
     unsigned count = world->machines_count;

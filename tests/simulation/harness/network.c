@@ -238,6 +238,9 @@ static void on_line_free(struct happening *happening)
     list_remove(turn);
     line->carried_bytes += length;
     stream->busy_until.ns = schedule->now.ns + (int64_t)length * line->ns_per_kib / 1024;
+    if (stream->unsent > length) {
+        stream->backed_up_until = stream->busy_until;
+    }
     schedule_set(schedule, happening, stream->busy_until);
     push_unsent(stream, length);
     offer(stream);
