@@ -70,6 +70,7 @@ model_sources = files(
   'model/series_event.c',
   'model/slice.c',
   'model/step.c',
+  'model/strand_causes.c',
   'model/subscription_definition.c',
   'model/subscription_event.c',
   'model/subscription_fold.c',

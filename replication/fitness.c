@@ -1,5 +1,4 @@
-// A node is far behind if it still lacks events that others held FAR_BEHIND_MS ago. Under steady
-// load every node always lacks the newest events, so that alone means nothing.
+// The backlog watch says whether a node is far behind, or sends late (backlog_watch.h).
 //
 // Both ends of a broken connection also say that they are behind. So all members choose a
 // coordinator that all of them reach, if there is one.
@@ -10,47 +9,9 @@
 
 enum {
     LOOK_MS = 250,
-    FAR_BEHIND_MS = 5000,
-    BROKEN_MS = 1000,                // the members notice a start or a stop at different moments
-    RECOVERY_MS = 2 * FAR_BEHIND_MS, // long enough to notice that the node is still far behind
+    BROKEN_MS = 1000,    // the members notice a start or a stop at different moments
+    RECOVERY_MS = 10000, // long enough to notice that the node is still far behind
 };
-
-// The counter that two linked members hold, or the only one. If a single member cannot send its
-// events, the others are not the ones to blame.
-static uint64_t held_by_others(const struct replica *replica, uint16_t actor)
-{
-    uint64_t highest = 0;
-    uint64_t second = 0;
-    uint32_t count = 0;
-    for (uint32_t i = 0; i < replica->links_count; i++) {
-        const struct link *link = &replica->links[i];
-        if (!link_speaks_for(link, actor)) {
-            continue;
-        }
-        uint64_t theirs = version_vector_get(&link->held, actor);
-        uint64_t lower = theirs < highest ? theirs : highest;
-        second = lower > second ? lower : second;
-        highest = theirs > highest ? theirs : highest;
-        count++;
-    }
-    return count == 1 ? highest : second;
-}
-
-static bool is_far_behind(const struct replica *replica, struct source *source)
-{
-    if (source->behind_since.ns == INSTANT_NEVER.ns) {
-        source->awaited = 0;
-        return false;
-    }
-    uint64_t held = version_vector_get(&replica->held, source->actor);
-    uint64_t theirs = held_by_others(replica, source->actor);
-    if (held >= source->awaited || held >= theirs) {
-        source->awaited = theirs;
-        source->awaited_since = replica->now;
-    }
-    return instant_reached(
-        instant_add(source->awaited_since, replica_timeout(replica, FAR_BEHIND_MS)), replica->now);
-}
 
 struct event_id replica_own_branch(const struct replica *replica)
 {
@@ -135,13 +96,10 @@ void fitness_step(struct replica *replica)
     const struct replica_log_state *log = &replica->series.log;
     bool is_full = log->is_full;
     bool is_unfit = is_full || log->is_slow || log->to_send == BACKLOG_LASTING ||
-                    log->to_fetch == BACKLOG_LASTING || replica_own_branch(replica).actor != 0;
+                    log->is_far_behind || replica_own_branch(replica).actor != 0;
     if (instant_reached(state->look_at, replica->now) || have_links_changed(replica)) {
         find_indirect_members(replica);
         state->look_at = instant_add(replica->now, duration_ms(LOOK_MS));
-        for (uint32_t i = 0; i < replica->sources.count; i++) {
-            is_unfit |= is_far_behind(replica, &replica->sources.entries[i]);
-        }
     }
     if (is_unfit) {
         state->recovered_at = instant_add(replica->now, replica_timeout(replica, RECOVERY_MS));
@@ -155,6 +113,7 @@ void fitness_step(struct replica *replica)
         flags = NOTE_CANNOT_STORE;
     }
     flags |= log->to_send == BACKLOG_LASTING ? NOTE_SENDS_LATE : 0;
+    flags |= log->is_far_behind ? NOTE_FAR_BEHIND : 0;
     flags |= unconfirmed_has_spared_events(replica) ? NOTE_SPARES_EVENTS : 0;
     if (flags != state->note_flags) {
         state->note_flags = flags;
@@ -169,7 +128,10 @@ enum fitness replica_fitness(const struct replica *replica, uint64_t link)
     if (!(flags & (NOTE_BEHIND | NOTE_CANNOT_STORE))) {
         return FITNESS_GOOD;
     }
-    return flags & NOTE_CANNOT_STORE ? FITNESS_CANNOT_STORE : FITNESS_BEHIND;
+    if (flags & NOTE_CANNOT_STORE) {
+        return FITNESS_CANNOT_STORE;
+    }
+    return flags & (NOTE_SENDS_LATE | NOTE_FAR_BEHIND) ? FITNESS_BACKLOG : FITNESS_BEHIND;
 }
 
 uint32_t replica_note_flags(const struct replica *replica, uint64_t link)

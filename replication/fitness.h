@@ -12,7 +12,8 @@ struct replica;
 
 enum fitness { // the best first
     FITNESS_GOOD,
-    FITNESS_BEHIND, // far behind, or with a slow disk or a broken connection, or lately unfit
+    FITNESS_BEHIND,  // with a slow disk or a broken connection, or lately unfit
+    FITNESS_BACKLOG, // its jobs would wait for a backlog
     FITNESS_CANNOT_STORE,
 };
 
@@ -35,8 +36,7 @@ static inline bool indirect_members_has(const struct indirect_members *members, 
 
 struct indirect_members replica_indirect_members(const struct replica *replica);
 
-// The fitness of the member at that link; 0: of this node. While a node that ignores fitness is
-// linked, every member counts as good, so that all choose the same coordinators.
+// The fitness of the member at that link; 0: of this node.
 enum fitness replica_fitness(const struct replica *replica, uint64_t link);
 
 // Returns the last shared event of this node's forked strand, or the actor 0 if it has no branch.

@@ -26,6 +26,8 @@ void link_deinit(struct link *link)
     version_vector_deinit(&link->told);
     version_vector_deinit(&link->first_held);
     version_vector_deinit(&link->reaches);
+    version_vector_deinit(&link->pulls);
+    link_pace_deinit(&link->pace);
     version_vector_deinit(&link->promised);
     version_vector_deinit(&link->asked);
     version_vector_deinit(&link->lost);

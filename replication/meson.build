@@ -1,6 +1,7 @@
 replication_sources = files(
   'admitting.c',
   'array.c',
+  'backlog_watch.c',
   'counters.c',
   'fitness.c',
   'forking.c',
@@ -17,6 +18,7 @@ replication_sources = files(
   'leading_terms.c',
   'leaving.c',
   'leftovers.c',
+  'link_pace.c',
   'links.c',
   'links_alarms.c',
   'links_dial.c',
@@ -51,6 +53,7 @@ replication_sources = files(
   'spread.c',
   'starting.c',
   'starting_runs.c',
+  'strand_flow.c',
   'strand_limits.c',
   'unconfirmed.c',
   'verifying.c',

@@ -287,6 +287,12 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
             notes_credit(replica, link, &message->credit);
         }
         return;
+    case PEER_PULL: // without memory, a circle of sources only lasts longer
+        (void)!version_vector_set(&link->pulls, message->pull.actor, 1);
+        return;
+    case PEER_UNPULL:
+        (void)!version_vector_set(&link->pulls, message->unpull.actor, 0);
+        return;
     case PEER_LOST:
         sources_lost(replica, link, &message->lost);
         return;
@@ -301,8 +307,6 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
         return;
     case PEER_HELLO: // the rest is the driver's
     case PEER_PROOF:
-    case PEER_PULL:
-    case PEER_UNPULL:
     case PEER_CHUNKS:
     case PEER_HEARTBEAT:
     case PEER_REFUSE:
@@ -314,6 +318,7 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     case PEER_CAUSES:
     case PEER_REMOVALS:
     case PEER_POLICIES:
+    case PEER_SHOWN:
         return;
     }
 }

@@ -211,6 +211,7 @@ struct replica_log_state {
     bool is_stopping;       // it still votes, but does not lead any more
     enum backlog_level to_send;
     enum backlog_level to_fetch;
+    bool is_far_behind; // it has lacked events of other members for long
 };
 
 static inline bool log_has_backlog(const struct replica_log_state *log)
@@ -500,12 +501,16 @@ struct replica_link {
     uint16_t actor;
     bool is_extra;                     // on trial in a large cluster, and likely to end soon
     bool lags;                         // it says that it is slow to take new events, or takes none
+    bool is_full;                      // it says that it takes none
     bool sends_late;                   // it says that its new events wait behind a backlog
     const struct version_vector *held; // what its notes say it holds, valid until the next step;
                                        // NULL: it has not said yet
 };
 // Returns how many.
 uint32_t replica_links(const struct replica *replica, struct replica_link links_out[LINKS_MAX]);
+
+// Whether this node is fetching a backlog over a slow line, which delays other strands too.
+bool replica_fetches_slowly(const struct replica *replica);
 
 // How far events of that actor are taken from others, as some never come; UINT64_MAX: all.
 uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor);

@@ -223,6 +223,7 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
                 .actor = link->actor,
                 .is_extra = link->is_extra,
                 .lags = (link->note_flags & (NOTE_LAGS | NOTE_CANNOT_STORE)) != 0,
+                .is_full = (link->note_flags & NOTE_CANNOT_STORE) != 0,
                 .sends_late = (link->note_flags & NOTE_SENDS_LATE) != 0,
                 .held = link->is_noted ? &link->held : NULL,
             };

@@ -11,6 +11,7 @@
 #include "replication/fitness.h"
 #include "replication/forking_state.h"
 #include "replication/joining_state.h"
+#include "replication/link_pace.h"
 #include "replication/links_state.h"
 #include "replication/membership.h"
 #include "replication/retiring_state.h"
@@ -89,18 +90,12 @@ struct link {
     struct instant members_said;
     struct version_vector asked; // actors that were pulled over it, in its life; to 1
     struct version_vector lost;  // by actor: where the last range begins that it says is lost
+    struct version_vector pulls; // 1 for each strand that it pulls from this node
+    struct link_pace pace;
     struct instant chunks_heard; // when chunks came last, of any actor
     struct series_comparison comparison;
     struct voter_status voter; // its last STATUS
     uint64_t status_version;   // of series_state, when it was told
-};
-
-// How this node follows a third member in one strand.
-struct trail {
-    struct instant since;
-    uint64_t awaited;   // what that member held then; 0: this node lacked none of it
-    uint64_t claimed;   // what any member held then
-    uint64_t first_gap; // in counters, when this node began to trail
 };
 
 // Where one actor's strand comes from.
@@ -111,11 +106,14 @@ struct source {
     struct instant arrived; // when something came last
     struct instant behind_since;
     uint64_t claimed; // the highest anybody has said
-    uint64_t awaited; // what others held at `awaited_since`; see fitness.c
-    struct instant awaited_since;
-    struct trail trail;
-    struct instant retry_at; // nothing is asked before
-    link_id avoided;         // brought nothing; 0: none
+    // While the strand is behind: the rate of the last link that it has left for a faster one, and
+    // whether a late link has brought many bytes.
+    struct late_period late;
+    uint64_t left_rate;
+    bool is_bulk;
+    struct instant detour_until; // it does not return to its direct link before
+    struct instant retry_at;     // nothing is asked before
+    link_id avoided;             // brought nothing; 0: none
     struct instant avoided_until;
     uint8_t stalls;  // pulls in a row that brought nothing
     bool is_pending; // to be thought about
@@ -170,6 +168,7 @@ struct sources_state {
     uint32_t pending_count;
     uint32_t behind_count;
     struct instant check_at;   // the next look at those that are behind
+    struct instant aged_at;    // the last look at what the links hold
     bool has_detours;          // a strand may come over another link than its direct one
     struct instant detours_at; // if so, the next look at such strands
 };

@@ -9,8 +9,10 @@
 // A strand that makes a detour around its direct link is looked at every DETOUR_CHECK_MS. If it
 // returned only when new events are announced, these would come over both links.
 //
-// A member that falls behind a third one pulls from that member instead. Otherwise it would hold
-// back all events that the third member accepts, for as long as the actor has a backlog to send.
+// A member fetches what it lacks from the fastest member that holds it. Otherwise it would hold
+// back all events of a neighbour that gets a backlog sooner, for as long as that backlog lasts. So
+// it tries a link that has held more for a while, unless that link is known to be no faster. It
+// then stays with that neighbour while both wait for the next frame from afar.
 //
 // A new pull makes the sender begin again, and a large produce comes in one frame, which a slow
 // disk needs long to read. So the patience doubles while one pull after the other brings nothing.
@@ -20,6 +22,7 @@
 #include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "replication/array.h"
 #include "replication/replica_state.h"
@@ -27,14 +30,20 @@
 enum {
     STALL_CHECK_MS = 100,
     DETOUR_CHECK_MS = 1000,
-    STALL_IN_TURN_MS = 5000, // a link that brings others, but never this one
-    STALL_ALONE_MS = 2000,   // the only link that has it: it is asked again
-    GAP_MS = 50,             // between pulls that follow a gap
-    RETRY_MS = 1000,         // after a failure of this node's own
-    AVOIDED_MS = 10000,      // a link that brought nothing, if there is another
-    TRAIL_MS = 300,          // longer than a frame takes on a slow line
-    NOTES_LATE_MS = 2000,    // by so much, a note may wait behind large frames
-    STALLS_QUICK = 2,        // so many stalls in a row do not raise the patience
+    STALL_IN_TURN_MS = 5000,  // a link that brings others, but never this one
+    STALL_ALONE_MS = 2000,    // the only link that has it: it is asked again
+    GAP_MS = 50,              // between pulls that follow a gap
+    RETRY_MS = 1000,          // after a failure of this node's own
+    AVOIDED_MS = 10000,       // a link that brought nothing, if there is another
+    AGE_MS = 200,             // a link is ahead once it has held more for one to two such times
+    TRIAL_MS = 500,           // a late link gets this time before one that is no nearer is tried
+    LATE_MEMORY_MS = 8000,    // a late source may be exchanged for a link that was slow before then
+    RATE_MEMORY_MS = 60000,   // the same for a source that keeps up
+    LEVEL_PATIENCE_MS = 4000, // with a near source that has nothing more, if the others are slow
+    CIRCLE_MS = 1000,
+    RATE_MIN = 256 * KIB, // lower rates cannot be told apart, because frames are so large
+    BULK_BYTES = 64 * KIB,
+    STALLS_QUICK = 2, // so many stalls in a row do not raise the patience
     PATIENCE_MS_MAX = 32000,
 };
 
@@ -78,6 +87,7 @@ static struct source *source_get(struct replica *replica, uint16_t actor)
         state->entries = entries;
         entries[i].actor = actor;
         entries[i].behind_since = INSTANT_NEVER;
+        entries[i].detour_until = replica->now;
     }
     return source_find(state, actor);
 }
@@ -101,7 +111,9 @@ static void set_behind(struct replica *replica, struct source *source, bool is_b
     } else if (!is_behind && was_behind) {
         source->behind_since = INSTANT_NEVER;
         source->stalls = 0;
-        source->trail.awaited = 0;
+        source->late = (struct late_period){0};
+        source->left_rate = 0;
+        source->is_bulk = false;
         replica->sources.behind_count--;
     }
 }
@@ -206,7 +218,7 @@ static void source_pull(struct replica *replica, struct source *source, struct l
         source_unpull(replica, source);
     }
     source->link = link->id;
-    source->trail.awaited = 0;
+    source->late = (struct late_period){0};
     source->asked = replica->now;
     source->arrived = replica->now;
     struct peer_message message = {
@@ -279,46 +291,146 @@ static bool is_stalled(const struct replica *replica, const struct source *sourc
            instant_reached(instant_add(moved, duration_ms(STALL_IN_TURN_MS)), replica->now);
 }
 
-// Returns the link that is furthest ahead of this node, other than that of the strand's origin.
-static struct link *furthest_relay(struct replica *replica, const struct source *source,
-                                   uint64_t held)
+// --- The fastest link --------------------------------------------------------------------------
+
+static uint64_t rate_of(const struct replica *replica, const struct link *link, int64_t memory_ms)
 {
+    return link_pace_rate(&link->pace, replica->now, duration_ms(memory_ms));
+}
+
+static bool is_clearly_faster(uint64_t rate, uint64_t other)
+{
+    return rate / 2 > MAX(other, RATE_MIN);
+}
+
+// Returns a link that is ahead, and may be faster. Among equals it is the one that is least ahead,
+// which most likely fetches the same backlog.
+static struct link *find_faster(struct replica *replica, const struct source *source,
+                                const struct link *current, uint64_t held)
+{
+    const uint16_t actor = source->actor;
+    const bool is_late = link_pace_is_ahead(&current->pace, actor, held);
+    const int64_t memory_ms = is_late ? LATE_MEMORY_MS : RATE_MEMORY_MS;
+    const bool has_brought_any = source->arrived.ns > source->asked.ns; // frames can be large
+    const int64_t trial_ms = (has_brought_any ? TRIAL_MS : LEVEL_PATIENCE_MS) + patience_ms(source);
+    const bool is_on_trial =
+        is_late &&
+        !instant_reached(instant_add(source->late.since, duration_ms(trial_ms)), replica->now);
     struct link *best = NULL;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
-        if (link->actor != series_origin(replica, source->actor) && !link->is_extra &&
-            !is_avoided(replica, source, link->id) &&
-            is_eligible(replica, link, source->actor, held + 1) &&
-            (!best || is_better(link, best, source->actor))) {
+        uint64_t rate = rate_of(replica, link, memory_ms);
+        if (link == current || link->is_extra || !link_pace_is_ahead(&link->pace, actor, held) ||
+            !is_clearly_faster(rate, is_late ? current->pace.rate : source->left_rate) ||
+            !is_eligible(replica, link, actor, held + 1) ||
+            (is_on_trial &&
+             !link_pace_is_ahead(&current->pace, actor, version_vector_get(&link->held, actor)))) {
+            continue;
+        }
+        if (!best || rate > rate_of(replica, best, memory_ms) ||
+            (rate == rate_of(replica, best, memory_ms) && is_better(best, link, actor))) {
             best = link;
         }
     }
     return best;
 }
 
-// Whether this node is late with the events that a third member holds, and the gap widens or the
-// origin has a backlog to send. A node that merely catches up is late too, but another source would
-// only make it fetch some chunks twice.
-static bool is_falling_behind(const struct replica *replica, struct source *source, uint64_t held,
-                              uint64_t ahead)
+// Members that fetch the same backlog follow the lowest actor among them, so that it crosses a
+// shared line only once. A member that does not reach the source might be following this node.
+static struct link *find_fellow(struct replica *replica, const struct source *source,
+                                const struct link *current, uint64_t held)
 {
-    struct trail *trail = &source->trail;
-    bool is_late = trail->awaited != 0 && ahead > held &&
-                   instant_reached(instant_add(trail->since, duration_ms(TRAIL_MS)), replica->now);
-    bool has_origin_backlog =
-        ahead < trail->claimed &&
-        instant_reached(instant_add(trail->since, duration_ms(NOTES_LATE_MS)), replica->now);
-    bool is_falling =
-        is_late && (has_origin_backlog || ahead - held > trail->first_gap + trail->first_gap / 4);
-    if (held >= trail->awaited || ahead <= held) {
-        *trail = (struct trail){
-            .since = replica->now,
-            .awaited = ahead > held ? ahead : 0,
-            .claimed = source->claimed,
-            .first_gap = is_late ? trail->first_gap : ahead - held,
-        };
+    const uint16_t actor = source->actor;
+    struct link *best = NULL;
+    for (uint32_t i = 0; source->is_bulk && i < replica->links_count; i++) {
+        struct link *link = &replica->links[i];
+        if (link != current && !link->is_extra && link->actor < replica->actor &&
+            (!best || link->actor < best->actor) && !is_avoided(replica, source, link->id) &&
+            !(link->note_flags & NOTE_CANNOT_STORE) &&
+            version_vector_get(&link->reaches, current->actor) > 0 &&
+            version_vector_get(&link->pulls, actor) == 0 &&
+            is_clearly_faster(rate_of(replica, link, RATE_MEMORY_MS), current->pace.rate) &&
+            is_eligible(replica, link, actor, held) &&
+            link_pace_is_ahead(&current->pace, actor, version_vector_get(&link->held, actor))) {
+            best = link;
+        }
     }
-    return is_falling;
+    return best;
+}
+
+// Measures the source, and leaves it if another link promises more. Returns whether it did.
+static bool move_to_faster(struct replica *replica, struct source *source, struct link *current,
+                           uint64_t held)
+{
+    bool is_late = link_pace_is_ahead(&current->pace, source->actor, held);
+    if (!is_late) {
+        source->late = (struct late_period){0};
+    } else if (link_pace_measure(&current->pace, &source->late, replica->now)) {
+        source->is_bulk |= current->pace.bytes - source->late.bytes >= BULK_BYTES;
+    } else {
+        return false;
+    }
+    struct link *faster = find_faster(replica, source, current, held);
+    if (!faster && is_late) {
+        faster = find_fellow(replica, source, current, held);
+    }
+    if (!faster || IS_PLANTED(PLANTED_SOURCE_NEVER_CHANGES)) {
+        return false;
+    }
+    source->left_rate = is_late ? current->pace.rate : source->left_rate;
+    source->is_bulk |= is_late && current->pace.bytes >= BULK_BYTES;
+    source->detour_until = instant_add(replica->now, duration_ms(AVOIDED_MS));
+    source_pull(replica, source, faster, held);
+    return true;
+}
+
+// Whether the source has nothing more because it is itself waiting for a slow line. If members pull
+// from each other in a circle, one of them pulls from a higher actor, and goes back to that line.
+static bool awaits_slow_line(const struct replica *replica, const struct source *source,
+                             const struct link *current, uint64_t held)
+{
+    bool is_higher = current->actor > replica->actor;
+    return source->is_bulk && version_vector_get(&current->held, source->actor) <= held &&
+           !(current->note_flags & NOTE_CANNOT_STORE) &&
+           !(is_higher && version_vector_get(&current->pulls, source->actor) > 0) &&
+           !is_stalled(replica, source, current, is_higher ? CIRCLE_MS : LEVEL_PATIENCE_MS);
+}
+
+static bool should_return_to(const struct replica *replica, const struct source *source,
+                             const struct link *direct, uint64_t held)
+{
+    bool has_backlog = rate_of(replica, direct, RATE_MEMORY_MS) != PACE_UNKNOWN &&
+                       version_vector_get(&direct->held, source->actor) > held;
+    return !has_backlog && patience_ms(source) == 0 && !is_avoided(replica, source, direct->id) &&
+           instant_reached(source->detour_until, replica->now) &&
+           is_eligible(replica, direct, source->actor, held);
+}
+
+bool replica_fetches_slowly(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->sources.count; i++) {
+        if (replica->sources.entries[i].is_bulk) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// --- Deciding ----------------------------------------------------------------------------------
+
+static void handle_stall(struct replica *replica, struct source *source, struct link *current,
+                         uint64_t held)
+{
+    // Only a link that is ahead can help, even if it is the avoided one.
+    struct link *other = source_choose(replica, source, held + 1, current->id);
+    if (other) {
+        note_stall(source);
+        source_avoid(replica, source, current->id);
+        source_pull(replica, source, other, held);
+    } else if (is_stalled(replica, source, current, STALL_ALONE_MS)) {
+        note_stall(source);
+        source_pull(replica, source, current, held);
+    }
 }
 
 static void source_consider(struct replica *replica, struct source *source)
@@ -356,29 +468,17 @@ static void source_consider(struct replica *replica, struct source *source)
         }
         return;
     }
+    if (move_to_faster(replica, source, current, held)) {
+        return;
+    }
     if (is_stalled(replica, source, current, SOURCE_STALLED_MS)) {
-        // Only a link that is ahead can help, even if it is the avoided one.
-        struct link *other = source_choose(replica, source, held + 1, current->id);
-        if (other) {
-            note_stall(source);
-            source_avoid(replica, source, current->id);
-            source_pull(replica, source, other, held);
-        } else if (is_stalled(replica, source, current, STALL_ALONE_MS)) {
-            note_stall(source);
-            source_pull(replica, source, current, held);
+        if (!awaits_slow_line(replica, source, current, held)) {
+            handle_stall(replica, source, current, held);
         }
         return;
     }
-    struct link *relay = furthest_relay(replica, source, held);
-    uint64_t ahead = relay ? version_vector_get(&relay->held, source->actor) : held;
-    if (is_falling_behind(replica, source, held, ahead) && relay != current) {
-        source_avoid(replica, source, current->id);
-        source_pull(replica, source, relay, held);
-        return;
-    }
     struct link *direct = bypassed_link(replica, source);
-    if (direct && patience_ms(source) == 0 && !is_avoided(replica, source, direct->id) &&
-        is_eligible(replica, direct, source->actor, held)) {
+    if (direct && should_return_to(replica, source, direct, held)) {
         source_pull(replica, source, direct, held);
     }
 }
@@ -435,6 +535,10 @@ void sources_applied(struct replica *replica, const struct replica_applied *appl
         return;
     }
     bool is_source = source->link == applied->link;
+    struct link *link = link_find(replica, applied->link);
+    if (link) {
+        link->pace.bytes += applied->bytes;
+    }
     switch (applied->outcome) {
     case APPLIED:
     case APPLIED_DUPLICATE:
@@ -524,6 +628,17 @@ void sources_lost(struct replica *replica, struct link *link, const struct peer_
 
 // --- Time --------------------------------------------------------------------------------------
 
+static void age_reports(struct replica *replica)
+{
+    struct sources_state *state = &replica->sources;
+    if (instant_reached(instant_add(state->aged_at, duration_ms(AGE_MS)), replica->now)) {
+        state->aged_at = replica->now;
+        for (uint32_t i = 0; i < replica->links_count; i++) {
+            link_pace_age(&replica->links[i].pace, &replica->links[i].held);
+        }
+    }
+}
+
 void sources_tick(struct replica *replica)
 {
     struct sources_state *state = &replica->sources;
@@ -538,6 +653,7 @@ void sources_tick(struct replica *replica)
         }
     }
     if (is_check) {
+        age_reports(replica);
         state->check_at = instant_add(replica->now, duration_ms(STALL_CHECK_MS));
     }
     replica->limits_changed = false;

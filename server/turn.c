@@ -260,6 +260,9 @@ static void give_back_append(struct service *service, struct append *append)
     case APPEND_OF_DECISION:
         cluster_decision_appended(service->cluster, append);
         break;
+    case APPEND_OF_SHOWING:
+        cluster_showing_appended(append);
+        break;
     case APPEND_OF_CAUSE_WATCH:
         cause_watch_appended(append);
         break;

@@ -43,6 +43,7 @@ struct store_config {
     size_t quick_load_bytes_max; // of a cached stream that store_try_read answers; 0: none
     uint64_t index_stale_min;    // fewer swept events cause no rebuild of the index; 0: the default
     uint64_t list_bytes_max;     // of the lists of expired namespaces in one folder; 0: the default
+    size_t held_back_bytes_max;  // beyond it, events become visible in larger steps; 0: 1 MiB
     uint32_t chunk_batch_max; // a read looks up so many chunks at once; 0: as many as a disk takes
     uint64_t reserve_bytes;   // free disk space below which produce is refused; read-only: twice
                               // what the index leaves free where it is
@@ -204,6 +205,7 @@ enum append_kind {
                  // held already are no error
     APPEND_SKIP_CAUSE, // no event waits for those of `actor` from `first` to `last`, until that
                        // strand grows; STORE_DUPLICATE if it has reached `first`
+    APPEND_SHOW, // makes `shown` visible, and gives up `causes`. STORE_GAP: they do not fit the log
 };
 
 // Kept for the cluster, durable once the append is completed. An empty value removes the key. One
@@ -237,6 +239,7 @@ struct append {
     const struct version_vector *removals;
     // CHUNKS, VOTE: includes the causes of the chunks and of the recorded slot; may be NULL
     const struct version_vector *causes;
+    const struct version_vector *shown; // SHOW: events that include their other causes
     bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events may have a time to live
     uint32_t owner; // the submitter's: whose it is
     // results

@@ -36,6 +36,7 @@ enum peer_message_kind {
     PEER_REMOVALS = 116, // which removals explain the holes in the chunks that follow
     PEER_POLICIES = 117, // the sender's retention policies, or a receipt for the receiver's
     PEER_CAUSES = 118,   // the possible causes of the events that follow
+    PEER_SHOWN = 119,    // the events that the sender shows
 };
 
 // The two versions do not differ. A later release can refuse the nodes that lack 2 by number.
@@ -50,6 +51,8 @@ enum peer_ability {
     // The dialer's cluster has or had a member at the dialled address.
     PEER_EXPECTS_MEMBER = 1 << 16,
     PEER_READS_NEXT_FORMAT = 1 << 18, // FORMAT_NEXT
+    // CAUSES concerns only the strand of the next message, and the node knows SHOWN.
+    PEER_CAUSES_BY_STRAND = 1 << 19,
 };
 
 // The highest format of a cluster that a node with these abilities reads.
@@ -106,6 +109,7 @@ enum peer_note_flag {
     NOTE_SPARES_EVENTS = 1 << 4, // removals do not take the sender's unconfirmed events yet
     NOTE_LAGS = 1 << 5,          // it is slow to take new events, so produces need not wait for it
     NOTE_SENDS_LATE = 1 << 6,    // its new events wait behind a lasting backlog
+    NOTE_FAR_BEHIND = 1 << 7,    // it has lacked the events of a majority for seconds
 };
 
 struct peer_note {
@@ -324,6 +328,13 @@ struct peer_heartbeat {
 };
 enum { PEER_ALARMS_BYTES_MAX = 128 * 1024 }; // more than a node's sets of alarms can hold
 
+struct peer_shown {
+    bool asks; // for the receiver's SHOWN
+    // Three encoded vectors: the visible events, those of their causes that may not be visible,
+    // and, in a link's first SHOWN, the events that the sender may have forwarded as jobs.
+    struct bytes vectors;
+};
+
 struct peer_message {
     enum peer_message_kind kind;
     union {
@@ -346,7 +357,8 @@ struct peer_message {
         struct peer_voting voting;
         struct peer_numbered numbered;
         struct peer_judged judged;
-        struct bytes vector; // REMOVALS, CAUSES: encoded; it raises the link's earlier vectors
+        struct bytes vector; // REMOVALS, CAUSES: encoded; it raises earlier vectors
+        struct peer_shown shown;
         struct peer_policies policies;
     };
 };

@@ -414,6 +414,10 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
     case PEER_POLICIES:
         unpack_policies(unpack, &message->policies);
         return;
+    case PEER_SHOWN:
+        message->shown.asks = unpack_bool(unpack, "asks");
+        message->shown.vectors = unpack_bin(unpack, "cursors");
+        return;
     case PEER_CAUSES:
     case PEER_REMOVALS:
         message->vector = unpack_bin(unpack, "cursor");
@@ -451,6 +455,7 @@ static const struct {
     [PEER_REMOVALS - PEER_HELLO] = {"removals", 1},
     [PEER_POLICIES - PEER_HELLO] = {"policies", 3},
     [PEER_CAUSES - PEER_HELLO] = {"causes", 1},
+    [PEER_SHOWN - PEER_HELLO] = {"shown", 2},
 };
 
 // What earlier versions leave out of it. Returns how many elements there are.

@@ -313,6 +313,10 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
     case PEER_POLICIES:
         pack_policies(pack, &message->policies);
         return;
+    case PEER_SHOWN:
+        pack_bool(pack, message->shown.asks);
+        pack_bin(pack, message->shown.vectors);
+        return;
     case PEER_CAUSES:
     case PEER_REMOVALS:
         pack_bin(pack, message->vector);
@@ -344,6 +348,7 @@ static uint32_t elements_of(enum peer_message_kind kind)
     case PEER_NOTE:
     case PEER_CHUNKS:
     case PEER_REFUSE:
+    case PEER_SHOWN:
         return 2;
     case PEER_PULL:
     case PEER_CREDIT:
@@ -401,6 +406,7 @@ static uint64_t id_of(const struct peer_message *message)
     case PEER_CAUSES:
     case PEER_REMOVALS:
     case PEER_POLICIES:
+    case PEER_SHOWN:
         break;
     }
     return 0;

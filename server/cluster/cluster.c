@@ -246,7 +246,7 @@ static void arm(struct cluster *cluster)
     due = instant_earlier(due, cluster->upgrade_until);
     due = instant_earlier(due, cluster->names.due);
     due = instant_earlier(due, timer_watch_deadline(cluster->timer_watch));
-    due = instant_earlier(due, backlog_watch_deadline(cluster));
+    due = instant_earlier(due, backlog_watch_deadline(&cluster->backlog_watch));
     if (cluster->comparison.phase == COMPARISON_ASKING) {
         due = instant_earlier(due, cluster->comparison.until);
     }
@@ -296,6 +296,7 @@ static void tell_peers(struct cluster *cluster)
         peer_tell_flags(peer);
         peer_tell_clock(peer);
         peer_resume_forwards(peer);
+        peer_show_same(peer);
     }
 }
 
@@ -320,7 +321,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_refold_turn(cluster);
     cluster_take_heads(cluster);
     cluster_tell_vote(cluster);
-    backlog_watch_turn(cluster);
+    cluster_watch_backlogs(cluster);
     cluster_check_series(cluster);
     cluster_fill_sealed(cluster);
     cluster_learn_policies(cluster);
@@ -395,8 +396,8 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     list_init(&cluster->peers);
     list_init(&cluster->deferred);
     list_init(&cluster->commands);
-    cause_watch_init(&cluster->cause_watch, service);
-    backlog_watch_init(&cluster->backlog_watch);
+    cause_watch_init(&cluster->cause_watch, cluster);
+    backlog_watch_init(&cluster->backlog_watch, service->node->cluster_timeout_ms);
     cluster_access_init(&cluster->access, service, cluster, config->access_on);
     cluster->actions = malloc(sizeof *cluster->actions);
     if (!cluster->actions || cluster_make_leader(cluster) ||
@@ -436,7 +437,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
         return reason_set(reason, err, "cannot set up the cluster: %s", err_text(err));
     }
     err = cluster_read_log(cluster, reason);
-    if (err == 0 && cluster_note_earlier_events(cluster)) {
+    if (err == 0 && (cluster_restore_causes(cluster) || cluster_expect_forwarded(cluster))) {
         err = reason_set(reason, ERR_MEMORY, "out of memory: cannot set up the cluster");
     }
     if (err) {
@@ -497,6 +498,16 @@ void cluster_shut_down(struct cluster *cluster)
     attachments_close(cluster->attachments);
 }
 
+static void cluster_causes_deinit(struct cluster_causes *causes)
+{
+    strand_causes_deinit(&causes->by_strand);
+    version_vector_deinit(&causes->earlier);
+    strand_causes_deinit(&causes->forwarded);
+    version_vector_deinit(&causes->unheard);
+    version_vector_deinit(&causes->relayed_earlier);
+    version_vector_deinit(&causes->reported);
+}
+
 void cluster_free(struct service *service)
 {
     struct cluster *cluster = service->cluster;
@@ -523,7 +534,7 @@ void cluster_free(struct service *service)
     cluster_news_deinit(cluster);
     cause_watch_deinit(&cluster->cause_watch);
     backlog_watch_deinit(&cluster->backlog_watch);
-    version_vector_deinit(&cluster->causes.earlier);
+    cluster_causes_deinit(&cluster->causes);
     version_vector_deinit(&cluster->series.causes);
     version_vector_deinit(&cluster->series.vote_causes);
     cluster_refold_deinit(cluster);

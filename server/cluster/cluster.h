@@ -74,6 +74,7 @@ void cluster_look_up_read(struct read *read);
 void cluster_reissue_read(struct cluster *cluster, struct read *read);
 void cluster_rows_read(struct cluster *cluster, struct read *read);
 void cluster_reissue_appended(struct cluster *cluster, const struct append *append);
+void cluster_showing_appended(struct append *append);
 void cluster_promise_appended(struct cluster *cluster, const struct append *append);
 void cluster_decision_appended(struct cluster *cluster, const struct append *append);
 void cluster_vote_appended(struct cluster *cluster);

@@ -71,7 +71,7 @@ void cluster_publish_alarms(struct cluster *cluster)
     check_dropped_timers(&cluster->reissue, &set);
     cluster_check_clock(cluster, &set);
     retention_raise_alarms(cluster->retention, &set);
-    backlog_watch_raise_alarm(cluster, &set);
+    backlog_watch_raise_alarm(&cluster->backlog_watch, &set);
     timer_watch_raise_alarm(cluster->timer_watch, &set);
     buffer_clear(&cluster->alarms);
     if (alarm_append_lines(&set, &cluster->alarms) != 0) {

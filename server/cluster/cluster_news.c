@@ -348,12 +348,7 @@ static int record_found(void *context, struct bytes key, struct bytes value)
 int cluster_read_log(struct cluster *cluster, struct reason *reason)
 {
     struct store *store = cluster->node->store;
-    // The vote may have a slot, whose causes are among those that the log remembers.
-    int err = version_vector_copy(&cluster->series.causes,
-                                  &store_port_causal(cluster->service->port)->known);
-    if (err == 0) {
-        err = store_records(store, record_found, cluster);
-    }
+    int err = store_records(store, record_found, cluster);
     if (err == 0) {
         err = folded_events_read(store, tell_event, cluster);
     }

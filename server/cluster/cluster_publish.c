@@ -101,7 +101,10 @@ void cluster_publish_why_not(struct cluster *cluster)
             cluster->config.own_directory(cluster->config.save_context);
         }
     }
-    cluster->has_accepted_events |= why.text[0] == '\0';
+    if (why.text[0] == '\0' && !cluster->has_accepted_events) {
+        cluster_await_relayed(cluster);
+        cluster->has_accepted_events = true;
+    }
     bool may_produce = atomic_load(&cluster->node->view.may_produce);
     if (strcmp(known.text, why.text) != 0 || may_produce != (why.text[0] == '\0')) {
         atomic_store(&cluster->node->view.refusal_summary,

@@ -298,7 +298,7 @@ static void become_done(struct cluster *cluster, struct deferred *deferred, bool
     struct identity identity = identity_after(cluster, &deferred->action.become);
     bool is_other = !uuid_equal(&identity.cluster, &node_identity(cluster->node)->cluster);
     struct replica_event event = {.kind = is_kept ? REPLICA_KEPT : REPLICA_BECAME};
-    if (!is_kept && node_become(cluster->node, &identity)) {
+    if (!is_kept && (cluster_keep_own_causes(cluster) || node_become(cluster->node, &identity))) {
         cluster_fail(cluster, "out of memory");
         return;
     }

@@ -6,6 +6,7 @@
 // of this is true. For an actor without a node, and for a bare id, it takes all members.
 
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "server/cluster/cluster_state.h"
 
@@ -30,16 +31,6 @@ static int add_report(const struct cluster *cluster, const struct version_vector
     return 0;
 }
 
-// A crash loses the list of the jobs and Redis writes that this node had relayed without holding
-// them. Any reported event may be one of these, so the first produces wait for them all.
-static void await_reported(struct cluster *cluster, const struct version_vector *end)
-{
-    for (uint32_t i = 0; i < end->count; i++) {
-        const struct event_id id = {end->entries[i].counter, end->entries[i].actor};
-        missing_causes_note_reported(cluster->service, id);
-    }
-}
-
 // Without memory, the next turn tries again.
 static void update_end(struct cluster *cluster)
 {
@@ -53,10 +44,10 @@ static void update_end(struct cluster *cluster)
         has_report |= links[i].held != NULL;
         err = links[i].held ? add_report(cluster, links[i].held, end) : 0;
     }
+    if (err == 0 && !cluster->config.was_clean && !cluster->has_accepted_events) {
+        err = version_vector_merge(&cluster->causes.reported, end);
+    }
     if (err == 0) {
-        if (!cluster->config.was_clean && !cluster->has_accepted_events) {
-            await_reported(cluster, end);
-        }
         reported_end_swap(&cluster->node->reported_end, end);
         cluster->has_had_report |= has_report;
         cluster->has_new_reports = false;
@@ -77,6 +68,56 @@ bool cluster_publish_reports(struct cluster *cluster)
     }
     atomic_store(published, is_awaited);
     return true;
+}
+
+// --- After a crash -----------------------------------------------------------------------------
+
+int cluster_expect_forwarded(struct cluster *cluster)
+{
+    struct cluster_causes *causes = &cluster->causes;
+    for (uint32_t i = 0; !cluster->config.was_clean && i < replica_members_count(cluster->replica);
+         i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        if (!member.is_self && !member.is_series && member.state != MEMBER_GONE &&
+            version_vector_set(&causes->unheard, member.actor, 1)) {
+            return ERR_MEMORY;
+        }
+    }
+    causes->knows_relayed = causes->unheard.count == 0;
+    return 0;
+}
+
+int cluster_note_forwarded(struct cluster *cluster, uint16_t actor,
+                           const struct version_vector *events)
+{
+    struct cluster_causes *causes = &cluster->causes;
+    if (causes->knows_relayed || actor == 0) {
+        return 0;
+    }
+    if (version_vector_merge(&causes->relayed_earlier, events) ||
+        version_vector_set(&causes->unheard, actor, 0)) {
+        return ERR_MEMORY;
+    }
+    causes->knows_relayed = causes->unheard.count == 0;
+    return 0;
+}
+
+// A crash loses the list of the jobs and Redis writes that this node had relayed without holding
+// them, so the first produces wait for all that may be among them. Unless every member has said
+// which jobs it has forwarded, that is any reported event, even a whole backlog.
+void cluster_await_relayed(struct cluster *cluster)
+{
+    struct cluster_causes *causes = &cluster->causes;
+    for (uint32_t i = 0; i < causes->reported.count; i++) {
+        struct event_id id = {causes->reported.entries[i].counter,
+                              causes->reported.entries[i].actor};
+        if (causes->knows_relayed && id.actor < SERIES_ACTOR_MIN) {
+            id.counter = MIN(id.counter, version_vector_get(&causes->relayed_earlier, id.actor));
+        }
+        missing_causes_note_reported(cluster->service, id);
+    }
+    version_vector_deinit(&causes->reported);
 }
 
 // --- Judging a start ---------------------------------------------------------------------------

@@ -48,9 +48,8 @@ void cluster_router_hand_over(struct cluster *cluster)
     struct series_view current;
     look_at_series(cluster, &current);
     // Slow disks delay all members alike, and requests get more time for them.
-    current.view.backlog = current.series.has_slow_voters
-                               ? (struct router_backlog){.replicated = UINT64_MAX}
-                               : backlog_watch_for_router(cluster);
+    current.view.backlog = current.series.has_slow_voters ? (struct router_backlog){0}
+                                                          : cluster_backlog_for_router(cluster);
     if (current.series.phase != SERIES_ABSENT) {
         router_hand_over(cluster->router, &current.view);
     } else if (router_wants_series(cluster->router, &current.view.backlog)) {

@@ -71,8 +71,8 @@ void cluster_write_vote(struct cluster *cluster, const struct replica_vote *vote
 {
     struct series_driver *series = &cluster->series;
     assert(!series->is_written);
-    store_port_cut_at_seals(cluster->service->port, &series->causes);
-    if (version_vector_copy(&series->vote_causes, &series->causes)) {
+    if (cluster_update_series_causes(cluster) ||
+        version_vector_copy(&series->vote_causes, &series->causes)) {
         series->append = (struct append){.result = ERR_MEMORY};
         series->is_written = true;
         service_wake(cluster->service);
@@ -127,7 +127,7 @@ struct replica_log_state cluster_log_state(struct cluster *cluster, uint16_t act
         .is_series_damaged = has_damage(store, actor, false),
         .is_stopping = cluster->series.log.is_stopping,
     };
-    backlog_watch_fill_log_state(cluster, &log);
+    backlog_watch_fill_log_state(&cluster->backlog_watch, &log);
     return log;
 }
 
@@ -141,8 +141,9 @@ void cluster_check_series(struct cluster *cluster)
 {
     struct series_driver *series = &cluster->series;
     struct replica_log_state log = series->log;
-    backlog_watch_fill_log_state(cluster, &log);
-    if (log.to_send != series->log.to_send || log.to_fetch != series->log.to_fetch) {
+    backlog_watch_fill_log_state(&cluster->backlog_watch, &log);
+    if (log.to_send != series->log.to_send || log.to_fetch != series->log.to_fetch ||
+        log.is_far_behind != series->log.is_far_behind) {
         cluster_tell_log_state(cluster, log);
     }
     if (!instant_reached(series->check_at, cluster->service->now)) {

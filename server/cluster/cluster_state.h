@@ -10,8 +10,9 @@
 #include "proto/model/chunk.h"
 #include "proto/model/misdating.h"
 #include "proto/model/policy.h"
+#include "proto/model/strand_causes.h"
+#include "replication/backlog_watch.h"
 #include "server/cluster/access.h"
-#include "server/cluster/backlog_watch.h"
 #include "server/cluster/cause_watch.h"
 #include "server/cluster/cluster.h"
 #include "server/cluster/former_seals.h"
@@ -157,6 +158,22 @@ struct series_driver {
     struct instant linger_until; // until then, requests for the ended term may still arrive
 };
 
+struct cluster_causes {
+    // peer_causes.c
+    struct strand_causes by_strand; // as their writers have named them
+    struct version_vector earlier;  // the events from before this run
+
+    bool is_showing; // an append of peer_shown.c is in the store
+
+    struct strand_causes forwarded; // the jobs of this run, by the actor of the node that got them
+
+    // cluster_reports.c: the jobs that a crash has made this node forget.
+    struct version_vector unheard;         // 1 for each member that has not said what it forwarded
+    struct version_vector relayed_earlier; // the events that the others have forwarded
+    struct version_vector reported;        // all that members held before this node took events
+    bool knows_relayed; // the last run stopped cleanly, or all members have said it
+};
+
 struct cluster {
     struct service *service;
     struct node *node;
@@ -174,10 +191,7 @@ struct cluster {
     struct member_waits member_waits;
     struct cause_watch cause_watch;
     struct backlog_watch backlog_watch;
-    struct {
-        struct version_vector earlier; // the events and the accepted slot from before this run
-        uint64_t own_named;            // the last own event that a peer has named as a cause
-    } causes;                          // see peer_causes.c
+    struct cluster_causes causes;
     uint64_t caught_up_counter; // the log's highest when a new node had fetched all events, or 0
     struct former_seals former_seals;
     struct instant majority_until; // see cluster_publish_majority
@@ -303,6 +317,13 @@ bool cluster_names_next(struct cluster *cluster, struct replica_resolved *resolv
 
 // Routes the letters that have reached the first loop; also after the cluster has shut down.
 void cluster_dispatch(struct cluster *cluster);
+
+// --- cluster_backlogs.c ------------------------------------------------------------------------
+
+// Each turn, after the replica has heard of the log's new heads.
+void cluster_watch_backlogs(struct cluster *cluster);
+struct router_backlog cluster_backlog_for_router(const struct cluster *cluster);
+struct forward_gate peer_forward_gate(struct peer *peer);
 
 // --- format_gate.c -----------------------------------------------------------------------------
 
@@ -485,6 +506,13 @@ void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *wh
 
 // Each turn. Returns true if the loops must be woken.
 bool cluster_publish_reports(struct cluster *cluster);
+// At the start: finds the members that may have forwarded jobs to this node. ERR_MEMORY.
+int cluster_expect_forwarded(struct cluster *cluster) MUST_CHECK;
+// A new link's member has said which events it may have forwarded. ERR_MEMORY.
+int cluster_note_forwarded(struct cluster *cluster, uint16_t actor,
+                           const struct version_vector *events) MUST_CHECK;
+// Before this node first accepts events.
+void cluster_await_relayed(struct cluster *cluster);
 start_judge cluster_judge_start; // its context is the cluster
 
 // --- cluster_spare.c ---------------------------------------------------------------------------

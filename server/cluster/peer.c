@@ -68,9 +68,8 @@ void peers_flush_forwards(struct cluster *cluster)
 
 void peer_resume_forwards(struct peer *peer)
 {
-    uint64_t held_back = peer->forwards.held_back;
-    if (held_back != 0 && held_back <= backlog_watch_forward_limit(peer->cluster)) {
-        peer->forwards.held_back = 0;
+    if (peer_forwards_can_resume(&peer->forwards, peer_forward_gate(peer))) {
+        peer->forwards.is_held_back = false;
         peer_mark_ready(peer);
     }
 }
@@ -78,7 +77,7 @@ void peer_resume_forwards(struct peer *peer)
 static bool next_forwarded(struct peer *peer, struct peer_item *item_out)
 {
     struct forward_item item;
-    if (!peer_forwards_next(&peer->forwards, backlog_watch_forward_limit(peer->cluster), &item)) {
+    if (!peer_forwards_next(&peer->forwards, peer_forward_gate(peer), &item)) {
         return false;
     }
     *item_out = (struct peer_item){
@@ -209,8 +208,8 @@ static void send_hello(struct peer *peer)
             {
                 .version_min = PEER_VERSION_MIN,
                 .version_max = PEER_VERSION_MAX,
-                .abilities =
-                    format_gate_abilities(cluster) | (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
+                .abilities = format_gate_abilities(cluster) | PEER_CAUSES_BY_STRAND |
+                             (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),
                 .cluster = identity->cluster,
@@ -398,7 +397,8 @@ static void take_proof(struct peer *peer, const struct peer_proof *proof)
     peer->clock_due = instant_add(peer->cluster->service->now, duration_ms(PEER_FIRST_CLOCK_MS));
     peer_forwards_linked(&peer->forwards, peer->hello->message.hello.actor);
     peer->is_up = true;
-    peer_tell_policies(peer); // before the first note, for which the other side's keeper waits
+    peer_tell_shown(peer, false); // before the answer that lets the other side accept events
+    peer_tell_policies(peer);     // before the first note, for which the other side's keeper waits
     if (cluster_tell(peer->cluster, &event)) {
         peer->is_up = false;
         peer_end(peer, 0, "out of memory");
@@ -459,12 +459,14 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         return peer_take_vector(peer, message->vector, &peer->in.removals);
     case PEER_CAUSES:
         return peer_take_vector(peer, message->vector, &peer->in.causes);
+    case PEER_SHOWN:
+        return peer_take_shown(peer, &message->shown);
     case PEER_PULL:
         err = peer_pull(peer, &message->pull);
         break;
     case PEER_UNPULL:
         peer_unpull(peer, message->unpull.actor);
-        return 0;
+        break;
     case PEER_CREDIT:
         peer_add_credit(peer, message->credit.bytes);
         break;

@@ -1,71 +1,134 @@
-// CAUSES precedes every message with events, unless the link has had all of its entries. It names
-// the events that this node shows, which include the causes of each of them. Only a message with
-// events that are not visible here also needs the causes that this node is waiting for.
+// Causes belong to a strand. Its writer names the events that it shows. Every other node keeps that
+// vector, and passes it on with the chunks, adding nothing. So an event never waits for a backlog
+// that only its relay has seen. The series has the causes of its requests, which the gate has let
+// pass (router_gate.c), and never those that its leader shows.
 //
-// This node's own strand is the exception, because it may have a backlog that no other member has.
-// Causes add up on a link and in the series, so naming that backlog once would stall the receiver
-// until all of it has arrived. An event of another strand can depend on an own event only if a peer
-// or a request of this node has named that event, so only these are named again.
-
-#include <sys/param.h>
+// CAUSES precedes a message with events, and has the entries that its pull or its link has not had.
+// A member without PEER_CAUSES_BY_STRAND adds all of them up, and expects the same of this node.
 
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/router.h"
+#include "storage/causal/recorded_causes.h"
 
-int cluster_note_earlier_events(struct cluster *cluster)
+#include <assert.h>
+
+// --- The node's own knowledge ------------------------------------------------------------------
+
+// The causes of a new event of this node. Those that it has given up stay with their effects.
+static int add_own_causes(const struct cluster *cluster, struct version_vector *causes)
 {
-    struct version_vector *earlier = &cluster->causes.earlier;
-    const struct event_id slot_end = replica_vote_end(cluster->replica);
-    if (version_vector_copy(earlier, store_port_vector(cluster->service->port))) {
+    if (version_vector_merge(causes, store_port_served(cluster->service->port))) {
         return ERR_MEMORY;
     }
-    return slot_end.actor != 0 ? version_vector_raise(earlier, slot_end.actor, slot_end.counter)
-                               : 0;
+    return missing_causes_add_overtaken(cluster->service, causes);
 }
 
-// Returns a counter that no own cause of the item's events exceeds.
-static uint64_t own_causes_bound(const struct cluster *cluster, const struct peer_item *item)
+// The causes of a visible event are visible or given up, and have lower counters.
+static int add_causes_of_visible(const struct cluster *cluster, uint64_t counter,
+                                 struct version_vector *causes)
 {
-    uint64_t named = MAX(cluster->causes.own_named, router_own_cause(cluster->router));
-    if (item->head.kind == PEER_NUMBERED) {
-        return named;
+    const struct store_port *port = cluster->service->port;
+    if (version_vector_merge_up_to(causes, store_port_served(port), counter)) {
+        return ERR_MEMORY;
     }
-    struct chunk_header header;
-    chunk_header_load(item->block ? item->block->data + item->offset : item->head.voting.slot.data,
-                      &header);
-    // The names of an earlier run are forgotten, but a cause has a lower counter than its effect.
-    uint64_t earlier = version_vector_get(&cluster->causes.earlier, header.actor);
-    return header.first <= earlier ? MAX(named, earlier) : named;
+    return version_vector_merge_up_to(causes, &store_port_causal(port)->skipped, counter);
 }
 
-// Sets `causes` to those of the message's events. ERR_MEMORY.
-static int collect_causes(const struct peer *peer, const struct peer_item *item,
+int cluster_restore_causes(struct cluster *cluster)
+{
+    const struct recorded_causes *recorded = store_recorded_causes(cluster->node->store);
+    const struct store_port *port = cluster->service->port;
+    const struct version_vector *stored = store_port_vector(port);
+    const struct event_id slot_end = replica_vote_end(cluster->replica);
+    struct version_vector *slots = &cluster->series.causes;
+    if (version_vector_copy(&cluster->causes.earlier, stored) ||
+        version_vector_merge(slots, &recorded->slots)) {
+        return ERR_MEMORY;
+    }
+    if (recorded->slots.count == 0 && !version_vector_covers(stored, slot_end) &&
+        (add_causes_of_visible(cluster, slot_end.counter, slots) ||
+         version_vector_merge(slots, &store_port_causal(port)->known))) {
+        return ERR_MEMORY;
+    }
+    for (uint32_t i = 0; i < stored->count; i++) {
+        uint16_t actor = stored->entries[i].actor;
+        if (strand_causes_raise(&cluster->causes.by_strand, actor,
+                                strand_causes_of(&recorded->held, actor))) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
+int cluster_keep_own_causes(struct cluster *cluster)
+{
+    __attribute__((cleanup(version_vector_deinit))) struct version_vector causes = {0};
+    uint16_t actor = node_actor(cluster->node);
+    if (actor == 0) {
+        return 0;
+    }
+    if (add_own_causes(cluster, &causes) ||
+        strand_causes_raise(&cluster->causes.by_strand, actor, &causes)) {
+        return ERR_MEMORY;
+    }
+    return 0;
+}
+
+// A series continues the numbers of the earlier ones, so it comes after all of their events.
+int cluster_update_series_causes(struct cluster *cluster)
+{
+    struct store_port *port = cluster->service->port;
+    const struct version_vector *stored = store_port_vector(port);
+    struct version_vector *causes = &cluster->series.causes;
+    struct series_status series;
+    replica_series(cluster->replica, &series);
+    if (version_vector_merge(causes, router_causes(cluster->router))) {
+        return ERR_MEMORY;
+    }
+    for (uint32_t i = stored->count; i > 0 && stored->entries[i - 1].actor >= SERIES_ACTOR_MIN;
+         i--) {
+        const struct version_entry head = stored->entries[i - 1];
+        if (head.actor != series.actor && version_vector_raise(causes, head.actor, head.counter)) {
+            return ERR_MEMORY;
+        }
+    }
+    store_port_cut_at_seals(port, causes);
+    return series.actor != 0 ? version_vector_set(causes, series.actor, 0) : 0;
+}
+
+// --- Sending -----------------------------------------------------------------------------------
+
+static int collect_chunk_causes(struct cluster *cluster, const struct peer_item *item,
+                                struct version_vector *causes)
+{
+    const uint16_t strand = item->head.chunks.actor;
+    const struct version_vector *named = strand_causes_of(&cluster->causes.by_strand, strand);
+    const uint64_t earlier = version_vector_get(&cluster->causes.earlier, strand);
+    struct chunk_header header;
+    chunk_header_load(item->block->data + item->offset, &header);
+    int err = version_vector_copy(causes, named);
+    if (err == 0 && strand == node_actor(cluster->node)) {
+        err = add_own_causes(cluster, causes);
+    } else if (err == 0 && header.first <= earlier) {
+        err = add_causes_of_visible(cluster, earlier, causes); // their own vectors are forgotten
+    } else {
+        assert(err || version_vector_equal(causes, named));
+    }
+    if (err == 0 && strand >= SERIES_ACTOR_MIN) { // a voter got the chunks as slots
+        err = version_vector_merge(causes, &cluster->series.causes);
+    }
+    return err ? err : version_vector_set(causes, strand, 0);
+}
+
+static int collect_causes(struct cluster *cluster, const struct peer_item *item,
                           struct version_vector *causes)
 {
-    const struct peer_message *message = &item->head;
-    const uint16_t actor = node_actor(peer->cluster->node);
-    struct store_port *port = peer->cluster->service->port;
-    const struct causal_view *view = store_port_causal(port);
-    const struct version_vector *awaited = &view->skipped;
-    uint16_t strand = 0;
-    if (message->kind == PEER_CHUNKS) {
-        strand = message->chunks.actor;
-        bool is_shown = peer->out.last_sent <= version_vector_get(&view->shown, strand);
-        awaited = is_shown ? awaited : &view->known;
-    } else if (message->kind == PEER_VOTING) {
-        strand = message->voting.series;
-        awaited = &peer->cluster->series.causes;
+    if (item->head.kind == PEER_CHUNKS) {
+        return collect_chunk_causes(cluster, item, causes);
     }
-    uint64_t own = MIN(version_vector_get(store_port_served(port), actor),
-                       own_causes_bound(peer->cluster, item));
-    if (version_vector_copy(causes, store_port_served(port)) ||
-        (actor != 0 && version_vector_set(causes, actor, own)) ||
-        version_vector_merge(causes, &view->skipped) || version_vector_merge(causes, awaited) ||
-        missing_causes_add_overtaken(peer->cluster->service, causes)) {
-        return ERR_MEMORY;
-    }
-    return strand != 0 ? version_vector_set(causes, strand, 0) : 0;
+    int err = cluster_update_series_causes(cluster);
+    return err ? err : version_vector_copy(causes, &cluster->series.causes);
 }
 
 static bool has_numbered_events(const struct peer_message *message)
@@ -81,16 +144,21 @@ int peer_prepend_causes(struct peer *peer, struct peer_item *item)
     if (item->head.kind != PEER_CHUNKS && !has_numbered_events(&item->head)) {
         return 0;
     }
-    if (collect_causes(peer, item, &out->news)) {
+    struct version_vector *told = item->head.kind == PEER_CHUNKS && peer_has_causes_by_strand(peer)
+                                      ? peer_told_causes(peer, item->head.chunks.actor)
+                                      : &out->told;
+    if (collect_causes(peer->cluster, item, &out->news)) {
         return ERR_MEMORY;
     }
-    version_vector_drop_covered(&out->news, &out->told);
+    if (told) {
+        version_vector_drop_covered(&out->news, told);
+    }
     if (out->news.count == 0) {
         return 0;
     }
     buffer_clear(&out->encoded);
     if (version_vector_encode(&out->news, &out->encoded) ||
-        version_vector_merge(&out->told, &out->news)) {
+        (told && version_vector_merge(told, &out->news))) {
         return ERR_MEMORY;
     }
     out->postponed = *item;
@@ -100,6 +168,8 @@ int peer_prepend_causes(struct peer *peer, struct peer_item *item)
     return 0;
 }
 
+// --- Receiving ---------------------------------------------------------------------------------
+
 int peer_note_causes(struct peer *peer, const struct peer_message *message)
 {
     struct cluster *cluster = peer->cluster;
@@ -107,10 +177,13 @@ int peer_note_causes(struct peer *peer, const struct peer_message *message)
     if (peer->state != PEER_LINKED || (message->kind != PEER_CHUNKS && !is_numbered)) {
         return 0;
     }
-    const struct version_vector *causes = &peer->in.causes;
-    cluster->causes.own_named =
-        MAX(cluster->causes.own_named, version_vector_get(causes, node_actor(cluster->node)));
-    return is_numbered ? version_vector_merge(&cluster->series.causes, causes) : 0;
+    int err = is_numbered ? version_vector_merge(&cluster->series.causes, &peer->in.causes)
+                          : strand_causes_raise(&cluster->causes.by_strand, message->chunks.actor,
+                                                &peer->in.causes);
+    if (peer_has_causes_by_strand(peer)) {
+        version_vector_clear(&peer->in.causes);
+    }
+    return err;
 }
 
 // A job can overtake its chunk. If this node would refuse that chunk, it cannot give the job's
@@ -128,15 +201,16 @@ bool peer_has_impossible_job(struct peer *peer, const struct reply *reply)
     return false;
 }
 
+// Links may share a slow line, so any cause may be waiting behind this message.
 void peer_note_slow_message(struct peer *peer)
 {
     struct cluster *cluster = peer->cluster;
+    cause_watch_note_transit(&cluster->cause_watch);
     for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
         struct replica_member member;
         replica_member_at(cluster->replica, i, &member);
         if (member.source == peer->id && member.claimed > member.held) {
-            cause_watch_note_transit(&cluster->cause_watch, member.actor);
-            backlog_watch_note_transit(cluster);
+            backlog_watch_note_transit(&cluster->backlog_watch, cluster->service->now);
         }
     }
 }

@@ -112,6 +112,9 @@ void peer_chunks_appended(struct append *append)
     if (applied.outcome == APPLIED) {
         struct loop_metrics *metrics = &peer->cluster->service->counters->metrics;
         counter_add(&metrics->traffic[PROTOCOL_PEER].events_received, applied.events);
+        backlog_watch_note_chunks(&peer->cluster->backlog_watch,
+                                  (struct event_id){applied.last, applied.actor}, applied.first - 1,
+                                  applied.bytes);
     }
     version_vector_deinit(&arrival->removals);
     version_vector_deinit(&arrival->causes);
@@ -128,16 +131,17 @@ static int append_chunks(struct peer *peer, const struct peer_chunks *chunks,
     struct version_vector removals = {0};
     struct version_vector causes = {0};
     struct store_port *port = peer->cluster->service->port;
-    store_port_cut_at_seals(port, &peer->in.causes); // events after a seal never arrive
-    version_vector_drop_covered(&peer->in.causes, store_port_shown(port));
+    const struct version_vector *named =
+        strand_causes_of(&peer->cluster->causes.by_strand, applied->actor);
     struct arrived_frame *arrival = malloc(sizeof *arrival + chunks->chunks.length);
-    if (!arrival || version_vector_copy(&causes, &peer->in.causes) ||
+    if (!arrival || version_vector_copy(&causes, named) ||
         (traits.has_holes && version_vector_copy(&removals, &peer->in.removals))) {
         version_vector_deinit(&causes);
         free(arrival);
         peer_end(peer, 0, "out of memory");
         return ERR_MEMORY;
     }
+    store_port_cut_at_seals(port, &causes); // events after a seal never arrive
     *arrival = (struct arrived_frame){
         .peer = peer,
         .actor = applied->actor,

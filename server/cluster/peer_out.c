@@ -84,6 +84,7 @@ static void pull_remove(struct peer *peer, struct pull *pull)
     uint32_t place = (uint32_t)(pull - out->pulls);
     drop_read(peer, pull->actor);
     pull_set_state(peer, pull, PULL_READS);
+    version_vector_deinit(&pull->told);
     memmove(pull, pull + 1, (out->count - place - 1) * sizeof *pull);
     out->count--;
 }
@@ -381,7 +382,6 @@ static void item_fill(struct peer *peer, struct pull *pull, uint64_t last, struc
     metrics_count_sent(peer->cluster->service, PROTOCOL_PEER, item->block, item->offset,
                        item->length);
     pull->position = last;
-    peer->out.last_sent = last;
     peer->out.credit -= (int64_t)item->length;
     item->head = (struct peer_message){.kind = PEER_CHUNKS, .chunks = {.actor = pull->actor}};
 }
@@ -585,6 +585,12 @@ uint64_t peer_sent_up_to(const struct peer *peer, uint16_t actor)
     return pull ? pull->position : 0;
 }
 
+struct version_vector *peer_told_causes(struct peer *peer, uint16_t actor)
+{
+    struct pull *pull = pull_find(&peer->out, actor);
+    return pull ? &pull->told : NULL;
+}
+
 bool peer_out_is_idle(const struct peer *peer)
 {
     const struct peer_out *out = &peer->out;
@@ -594,6 +600,9 @@ bool peer_out_is_idle(const struct peer *peer)
 void peer_out_stop(struct peer *peer)
 {
     struct peer_out *out = &peer->out;
+    for (uint32_t i = 0; i < out->count; i++) {
+        version_vector_deinit(&out->pulls[i].told);
+    }
     out->count = 0;
     out->live_count = 0;
     out->waits_count = 0;

@@ -101,6 +101,9 @@ static void pack_message(struct packer *packer, struct peer_message *message)
     case PEER_POLICIES:
         pack(packer, &message->policies.changes);
         return;
+    case PEER_SHOWN:
+        pack(packer, &message->shown.vectors);
+        return;
     case PEER_CAUSES:
     case PEER_REMOVALS:
         pack(packer, &message->vector);

@@ -123,6 +123,7 @@ void peer_release(struct peer *peer)
     peer_clear_queue(peer);
     peer_out_deinit(peer);
     peer_causes_deinit(peer);
+    peer_shown_deinit(peer);
     buffer_deinit(&peer->in.scratch);
     version_vector_deinit(&peer->in.removals);
     buffer_deinit(&peer->alarms);

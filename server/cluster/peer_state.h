@@ -41,11 +41,12 @@ enum pull_state {
 struct pull {
     uint16_t actor;
     enum pull_state state;
-    bool is_checked;         // the chain at the position is the same on both sides
-    bool was_overtaken;      // a removal made its last block stale
-    uint64_t position;       // last counter that the other side holds or was sent
-    struct hash128 hash;     // of the chunk there, as it said; until it is checked
-    struct instant retry_at; // WAITS: not before; after a read that failed
+    bool is_checked;            // the chain at the position is the same on both sides
+    bool was_overtaken;         // a removal made its last block stale
+    uint64_t position;          // last counter that the other side holds or was sent
+    struct hash128 hash;        // of the chunk there, as it said; until it is checked
+    struct instant retry_at;    // WAITS: not before; after a read that failed
+    struct version_vector told; // the causes that were named with its chunks
 };
 
 struct peer_out {
@@ -57,8 +58,7 @@ struct peer_out {
     uint32_t turn; // whose turn it is to be read
     uint32_t reads_count;
     int64_t credit;
-    size_t live_bytes;  // sent since a block from the disk last had its turn
-    uint64_t last_sent; // the last counter of the newest CHUNKS
+    size_t live_bytes; // sent since a block from the disk last had its turn
 
     uint64_t ordinal;    // live: everything up to it was looked at
     struct block *block; // live: being looked through
@@ -97,11 +97,19 @@ struct peer_in {
     uint32_t durable_count;
     struct buffer scratch;          // bodies
     struct version_vector removals; // all that REMOVALS has named on this link
-    struct version_vector causes;   // the same for CAUSES; visible ones may be left out
+    struct version_vector causes;   // named for the next message; see peer_causes.c
+};
+
+struct peer_shown_state {
+    bool is_greeted;  // the link's first SHOWN was sent
+    bool has_greeted; // and has come
+    bool is_asked;
+    struct version_vector events; // that the member shows; empty once they are used
+    struct version_vector lacking;
 };
 
 struct peer_causes_out {
-    struct version_vector told;
+    struct version_vector told; // with requests and slots
     struct version_vector news; // scratch
     struct buffer encoded;      // of the last CAUSES
     bool has_postponed;
@@ -164,6 +172,7 @@ struct peer {
     struct peer_in in;
     struct peer_out out;
     struct peer_causes_out causes_out;
+    struct peer_shown_state shown;
     struct peer_forwards forwards;
     size_t forwarded_bytes; // since chunks last had their turn
 
@@ -277,16 +286,27 @@ bool peer_next_chunks(struct peer *peer, struct peer_item *item_out);
 // Returns up to where the other side had the strand or was sent it, or 0 if it does not pull it.
 uint64_t peer_sent_up_to(const struct peer *peer, uint16_t actor);
 bool peer_out_is_idle(const struct peer *peer);
+// Returns the causes that the strand's pull has had, or NULL if the strand is not pulled any more.
+struct version_vector *peer_told_causes(struct peer *peer, uint16_t actor);
 void peer_out_stop(struct peer *peer); // gives up what is not sent
 void peer_out_deinit(struct peer *peer);
 
 // --- peer_causes.c -----------------------------------------------------------------------------
 
+static inline bool peer_has_causes_by_strand(const struct peer *peer)
+{
+    return (peer->hello->message.hello.abilities & PEER_CAUSES_BY_STRAND) != 0;
+}
+
 // If the item needs a CAUSES first, postpones it and puts that CAUSES in its place. ERR_MEMORY.
 int peer_prepend_causes(struct peer *peer, struct peer_item *item) MUST_CHECK;
 // At the start, after the replica has got its records. ERR_MEMORY.
-int cluster_note_earlier_events(struct cluster *cluster) MUST_CHECK;
-// Keeps the causes of a received message's events, to name them again later. ERR_MEMORY.
+int cluster_restore_causes(struct cluster *cluster) MUST_CHECK;
+// Before this node changes its actor, and becomes a relay of its former strand. ERR_MEMORY.
+int cluster_keep_own_causes(struct cluster *cluster) MUST_CHECK;
+// Adds the causes of this node's requests, and the earlier series, to series.causes. ERR_MEMORY.
+int cluster_update_series_causes(struct cluster *cluster) MUST_CHECK;
+// Keeps the causes of a received message's events, to name them again later. ERR_MEMORY, ERR_LIMIT.
 int peer_note_causes(struct peer *peer, const struct peer_message *message) MUST_CHECK;
 // A message has been arriving for a while, and may have a missing cause.
 void peer_note_slow_message(struct peer *peer);
@@ -295,6 +315,18 @@ void peer_note_slow_message(struct peer *peer);
 bool peer_has_impossible_job(struct peer *peer, const struct reply *reply);
 void peer_drop_postponed(struct peer *peer);
 void peer_causes_deinit(struct peer *peer);
+
+// --- peer_shown.c ------------------------------------------------------------------------------
+
+// Sends SHOWN, if the other side knows it.
+void peer_tell_shown(struct peer *peer, bool asks);
+// Events have waited for a while: asks the members that have no open question.
+void cluster_ask_what_is_shown(struct cluster *cluster);
+// A negative result has ended the link.
+int peer_take_shown(struct peer *peer, const struct peer_shown *message) MUST_CHECK;
+// Each turn: shows the events that the member shows, once all of them are stored.
+void peer_show_same(struct peer *peer);
+void peer_shown_deinit(struct peer *peer);
 
 // --- peer_chunk.c ------------------------------------------------------------------------------
 

@@ -245,7 +245,7 @@ void forwards_take_end(struct peer_forwards *peer, uint64_t channel);
 void guest_add_credit(struct attachment *attachment, uint64_t bytes);
 void guest_forget(struct attachment *attachment); // its channel is no more
 void guests_close(struct peer_forwards *peer);
-bool guests_next(struct peer_forwards *peer, uint64_t own_limit,
+bool guests_next(struct peer_forwards *peer, struct forward_gate gate,
                  struct forward_item *item_out); // to be sent: FORWARDED
 void guests_take_end(struct peer_forwards *peer, const struct peer_forward_end *end);
 

@@ -36,19 +36,26 @@ void guest_add_credit(struct attachment *attachment, uint64_t bytes)
 
 // --- Out ---------------------------------------------------------------------------------------
 
-// Returns the last counter of this actor among the letter's events, or 0.
-static uint64_t last_counter_of(const struct letter *letter, uint16_t actor)
+static bool passes(const struct letter *letter, struct forward_gate gate)
 {
-    uint64_t last = 0;
-    struct bytes rest = bytes_of(letter->block->data + letter->offset, letter->length);
+    struct bytes rest = letter->block
+                            ? bytes_of(letter->block->data + letter->offset, letter->length)
+                            : (struct bytes){0};
     while (rest.length > 0) {
         struct block_run run;
         block_run_next(letter->block->kind, &rest, &run);
-        if (run.actor == actor && run.first + run.count - 1 > last) {
-            last = run.first + run.count - 1;
+        if (!gate.lets_pass(gate.context,
+                            (struct event_id){run.first + run.count - 1, run.actor})) {
+            return false;
         }
     }
-    return last;
+    return true;
+}
+
+bool peer_forwards_can_resume(const struct peer_forwards *peer, struct forward_gate gate)
+{
+    struct list_node *link = peer->is_held_back ? list_first(&peer->outbox) : NULL;
+    return link && passes(container_of(link, struct letter, link), gate);
 }
 
 // A TAKE may be stopped while its answer is held back. It then moves on without those events.
@@ -68,22 +75,20 @@ static void withdraw_answer(struct peer_forwards *peer, uint64_t channel)
     }
 }
 
-bool guests_next(struct peer_forwards *peer, uint64_t own_limit, struct forward_item *item_out)
+bool guests_next(struct peer_forwards *peer, struct forward_gate gate,
+                 struct forward_item *item_out)
 {
     struct list_node *link = list_first(&peer->outbox);
     letter_free(peer->taken);
     peer->taken = NULL;
-    peer->held_back = 0;
+    peer->is_held_back = false;
     if (!link) {
         return false;
     }
     struct letter *letter = container_of(link, struct letter, link);
-    if (letter->block && own_limit < UINT64_MAX) {
-        uint64_t last = last_counter_of(letter, node_actor(peer->attachments->node));
-        if (last > own_limit) {
-            peer->held_back = last;
-            return false;
-        }
+    if (!passes(letter, gate)) {
+        peer->is_held_back = true;
+        return false;
     }
     struct reply *reply = &peer->reply;
     list_remove(link);
@@ -202,7 +207,7 @@ int guests_take_request(struct peer_forwards *peer, uint64_t channel, const stru
     if (request->kind == REQUEST_SUBSCRIPTIONS) {
         return look_up(peer, channel, request);
     }
-    if (!attachment && request->kind == REQUEST_STOP && peer->held_back != 0) {
+    if (!attachment && request->kind == REQUEST_STOP && peer->is_held_back) {
         withdraw_answer(peer, channel);
     }
     if (!attachment && (type->route == ROUTE_LEASES || request->kind == REQUEST_STOP)) {
@@ -315,7 +320,7 @@ void guests_take_end(struct peer_forwards *peer, const struct peer_forward_end *
         }
         leave(attachment);
     }
-    if (peer->held_back != 0) {
+    if (peer->is_held_back) {
         peer_forwards_mark_ready(peer); // those events may have been dropped
     }
 }

@@ -45,12 +45,12 @@ void peer_forwards_deinit(struct peer_forwards *peer)
     list_remove(&peer->link);
 }
 
-bool peer_forwards_next(struct peer_forwards *peer, uint64_t own_limit,
+bool peer_forwards_next(struct peer_forwards *peer, struct forward_gate gate,
                         struct forward_item *item_out)
 {
     assert(list_is_empty(&peer->ends));
     return forwards_next(peer, item_out) || lease_calls_next(peer, item_out) ||
-           guests_next(peer, own_limit, item_out);
+           guests_next(peer, gate, item_out);
 }
 
 void peer_forwards_take_end(struct peer_forwards *peer, const struct peer_forward_end *end)

@@ -25,7 +25,7 @@ struct close_request {
     uint32_t refusal; // enum peer_refusal; 0: the other side is not told why
 };
 
-// The cluster reads only `ends`, `close` and `held_back`.
+// The cluster reads only `ends`, `close` and `is_held_back`.
 struct peer_forwards {
     struct list_node link; // in the list of the attachments
     struct attachments *attachments;
@@ -47,7 +47,7 @@ struct peer_forwards {
     struct list_node calls_ready;     // those of `calls` that have a message to send
     struct list_node outbox;          // letters to the other side's consumers
     uint32_t answers_count;           // of them without events
-    uint64_t held_back; // the first of them waits until `own_limit` reaches this counter; or 0
+    bool is_held_back;                // the first of them waits for the forward_gate
     struct letter *taken;
     struct request request; // what was given out last
     struct reply reply;
@@ -98,10 +98,19 @@ struct forward_item {
     size_t length;
 };
 
-// Call when the link has room. False: there is nothing to send. Events of this node's own strand
-// above the counter `own_limit` are held back, and so are the answers after them.
-bool peer_forwards_next(struct peer_forwards *peer, uint64_t own_limit,
+// Decides whether the events of a strand up to `last` may go to a consumer at another node.
+struct forward_gate {
+    bool (*lets_pass)(void *context, struct event_id last);
+    void *context;
+};
+
+// Call when the link has room. False: there is nothing to send. Events that the gate stops are held
+// back, and so are the answers after them.
+bool peer_forwards_next(struct peer_forwards *peer, struct forward_gate gate,
                         struct forward_item *item_out);
+
+// Whether the events that were held back may go now.
+bool peer_forwards_can_resume(const struct peer_forwards *peer, struct forward_gate gate);
 
 // --- What has come -----------------------------------------------------------------------------
 

@@ -107,6 +107,8 @@ static size_t views_length(const struct peer_message *message)
                message->numbered.steps.length;
     case PEER_POLICIES:
         return message->policies.changes.length;
+    case PEER_SHOWN:
+        return message->shown.vectors.length;
     case PEER_CAUSES:
     case PEER_REMOVALS:
         return message->vector.length;

@@ -374,11 +374,9 @@ bool router_collect(struct router *router)
     list_init(&requests);
     mailbox_take_numbered(service->node, &requests);
     list_append_all(&requests, &service->numbered_outbox);
-    uint64_t head = version_vector_get(store_port_vector(service->port), node_actor(service->node));
     LIST_FOR_EACH(&requests, link)
     {
         struct numbered_request *request = numbered_request_of(link);
-        request->own_cause = head;
         request->waiting_since.ns = service->now.ns - request->queued.causes_waited.ns;
         request->serial = ++router->serial;
         if (request->queued.causes_waited.ns > 0) {
@@ -387,6 +385,7 @@ bool router_collect(struct router *router)
         router->requests_count++;
         (void)router_fail_if_broken(router, request);
     }
+    router_gate_take_sample(router);
     list_append_all(&router->waiting, &requests);
     request_list_merge(&router->waiting, &router->put_back);
     return !list_is_empty(&router->waiting);
@@ -434,6 +433,7 @@ void router_hand_over(struct router *router, const struct router_view *view)
         router_fail_waiting(router, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }
+    router_gate_open(router, &view->backlog, true);
     uint64_t clock = router_highest_counter(router->service);
     LIST_FOR_EACH(&router->waiting, node)
     {
@@ -792,5 +792,6 @@ void router_free(struct router *router)
     router_link_close(router->local);
     assert(router->requests_count == 0 && list_is_empty(&router->links));
     timer_clear(&router->service->timers, &router->timer);
+    router_gate_deinit(&router->gate);
     free(router);
 }

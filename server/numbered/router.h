@@ -4,8 +4,10 @@
 #pragma once
 
 #include "proto/model/peer_message.h"
+#include "proto/model/version_vector.h"
 #include "replication/series_status.h"
 
+struct backlog_watch;
 struct leader;
 struct router;
 struct service;
@@ -23,12 +25,12 @@ enum { ROUTER_GRACE_MS = 300 };
 // once.
 enum { ROUTER_PAUSE_MS = 100 };
 
-// This node's backlogs. A "long" one has lasted for cluster_timeout, so waiting for it is useless.
+// This node's backlogs. A zero-initialised struct lets every request pass.
 struct router_backlog {
-    uint64_t replicated; // a majority holds this node's own events up to here; UINT64_MAX: all
-    bool is_sending_long;
-    bool is_fetching; // it may lack too many events to answer in time
-    bool is_fetching_long;
+    const struct backlog_watch *watch;
+    bool lacks_relayed;    // it has skipped a relayed event that is still on its way
+    bool is_fetching;      // it may lack too many events to answer in time
+    bool is_fetching_long; // so waiting is useless
 };
 
 // The series as of this turn.
@@ -64,8 +66,8 @@ void router_hand_over(struct router *router, const struct router_view *view);
 // it, so a member with a backlog refuses its requests, and leaves the admission to the others.
 bool router_wants_series(struct router *router, const struct router_backlog *backlog);
 
-// Returns the last of this node's own events that is a cause of a request that it has handed over.
-uint64_t router_own_cause(const struct router *router);
+// Returns the causes of the requests that have passed the gate, except those in a series.
+const struct version_vector *router_causes(const struct router *router);
 
 // After leader_turn: takes results, applies the timeouts, and returns finished requests.
 void router_finish(struct router *router, const struct router_view *view);

@@ -5,6 +5,26 @@
 #include "server/session/produce/numbered_request.h"
 #include "server/session/service_state.h"
 
+enum { GATE_SAMPLES_MAX = 32 };
+
+// The causes of the requests up to a serial.
+struct gate_sample {
+    uint64_t serial;
+    struct version_vector causes;
+    bool is_renewed; // see find_unheld
+};
+
+struct router_gate {
+    struct gate_sample samples[GATE_SAMPLES_MAX]; // a ring of those that have not passed
+    uint32_t first;
+    uint32_t count;
+    uint64_t sampled_serial;
+    uint64_t open_serial;         // a majority holds the causes of the requests up to here
+    uint16_t unheld;              // the actor whose events the next request waits for, or 0
+    uint64_t named_serial;        // `causes` has those of the requests up to here
+    struct version_vector causes; // see router_causes
+};
+
 struct router {
     struct service *service;
     struct leader *leader;
@@ -15,7 +35,7 @@ struct router {
 
     uint64_t serial;           // of the last request
     uint64_t backdated_serial; // of the last one that may time out before the earlier ones
-    uint64_t own_cause;        // see router_own_cause
+    struct router_gate gate;
     bool is_paused;
 
     struct list_node waiting;  // ordered by serial
@@ -38,6 +58,15 @@ struct router {
 };
 
 // --- router_gate.c -----------------------------------------------------------------------------
+
+void router_gate_deinit(struct router_gate *gate);
+
+// Gives the new requests their causes.
+void router_gate_take_sample(struct router *router);
+
+// Finds the requests whose causes a majority holds. With a leader, it adds those to router_causes.
+// Without one, the node may be cut off, and cannot know what a majority holds.
+void router_gate_open(struct router *router, const struct router_backlog *backlog, bool has_leader);
 
 // Whether a backlog keeps the waiting request from the leader. With `may_refuse`, it fails the
 // request if that has waited long enough. A node whose earlier requests fill the links must not.

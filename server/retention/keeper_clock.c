@@ -12,6 +12,8 @@
 #include "proto/base/planted.h"
 #include "server/retention/retention_state.h"
 
+#include <sys/param.h>
+
 #define TIMER_JUMP_MS ((uint64_t)31 * 24 * 3600 * 1000)
 
 enum {
@@ -19,7 +21,8 @@ enum {
     PAUSE_MS = 3600 * 1000,
     AHEAD_MS = 60 * 1000,      // a smaller lead over the expected time is not suspicious
     FIRST_LINK_MS = 60 * 1000, // a suspicious clock waits this long after a start for a member
-    LOOK_MS = 500,             // between looks at the clock; they use turns that happen anyway
+    FADING_DIVISOR = 16,
+    LOOK_MS = 500, // between looks at the clock; they use turns that happen anyway
 };
 
 uint64_t clock_reading_at(struct clock_reading reading, struct instant now)
@@ -123,6 +126,16 @@ static enum linked_clocks read_linked_clocks(struct retention *retention)
     return told == count ? CLOCKS_COMPLETE : CLOCKS_INCOMPLETE;
 }
 
+// A reading that has waited on a busy line is too low, and would delay all timers by that time. So
+// the earlier one counts, unless the clock has gone back. It fades, or a small step back would stay
+// unnoticed.
+static uint64_t earlier_reading_now(const struct retention *retention, struct clock_reading earlier)
+{
+    uint64_t now_ms = clock_reading_at(earlier, retention->service->now);
+    bool is_line_busy = replica_fetches_slowly(retention->replica);
+    return now_ms - (is_line_busy ? 0 : (now_ms - earlier.wall_ms) / FADING_DIVISOR);
+}
+
 void retention_take_clock(struct retention *retention, uint64_t link, uint64_t wall_ms)
 {
     struct link_clock *clocks = retention->clock.links;
@@ -135,7 +148,11 @@ void retention_take_clock(struct retention *retention, uint64_t link, uint64_t w
             slot = &clocks[i];
         }
     }
-    *slot = (struct link_clock){link, {wall_ms, retention->service->now}};
+    struct clock_reading reading = {wall_ms, retention->service->now};
+    if (slot->link == link && wall_ms > slot->told_ms) {
+        reading.wall_ms = MAX(wall_ms, earlier_reading_now(retention, slot->reading));
+    }
+    *slot = (struct link_clock){link, reading, wall_ms};
     (void)read_linked_clocks(retention); // the link may end before the next look
 }
 

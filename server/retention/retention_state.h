@@ -146,6 +146,7 @@ struct keeper_clock {
     struct link_clock {
         link_id link;
         struct clock_reading reading;
+        uint64_t told_ms;
     } links[LINK_CLOCKS_MAX];
     struct instant started;
     bool has_had_link;            // to a member, since the start

@@ -18,7 +18,7 @@ struct cluster_view {
     atomic_bool may_lack_tokens; // it is catching up, or has just started and heard from nobody
     atomic_bool is_comparing;    // see replica_is_comparing
     atomic_bool may_lack_events; // it is unfit or cut off, so a lag of 0 means nothing
-    atomic_bool is_far_behind;   // it has a backlog to fetch, and a majority is ready without it
+    atomic_bool steps_back;      // it has a backlog to fetch, and a majority is ready without it
     atomic_bool is_stuck;        // its disk is full, and it has lacked events of others for a while
     atomic_bool is_retired;      // this node knows that it is retired, so it gets no new events
     atomic_uint minority;        // the members that it reaches, unless they are a majority; or 0

@@ -90,7 +90,7 @@ bool readiness_to_produce(const struct service *service, struct reason *why_out)
                    atomic_load(&view->refusal_summary));
         return false;
     }
-    if (atomic_load_explicit(&view->is_far_behind, memory_order_relaxed)) {
+    if (atomic_load_explicit(&view->steps_back, memory_order_relaxed)) {
         reason_set(why_out, 0, "this node is still fetching events that the other members have");
         return false;
     }

@@ -141,6 +141,7 @@ enum append_owner {
     APPEND_OF_RETENTION,
     APPEND_OF_SPARE,
     APPEND_OF_CAUSE_WATCH,
+    APPEND_OF_SHOWING,
 };
 void service_read(struct service *service, struct read *read, enum read_owner owner);
 // The same for a small READ_ROWS, inside a turn. An idle loop may run it itself after that turn.

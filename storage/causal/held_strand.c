@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 static size_t causes_bytes(const struct version_vector *causes)
 {
@@ -77,6 +78,39 @@ void held_strand_remove(struct held_strand *strand, size_t begin, size_t end)
     }
     memmove(groups + begin, groups + end, (count - end) * sizeof *groups);
     strand->groups.length -= (end - begin) * sizeof *groups;
+}
+
+size_t held_strand_find(const struct held_strand *strand, uint64_t counter)
+{
+    size_t low = 0;
+    size_t high = held_strand_count(strand);
+    while (low < high) {
+        size_t middle = low + (high - low) / 2;
+        if (held_strand_at(strand, middle)->last <= counter) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+int held_strand_split(struct held_strand *strand, size_t i, uint64_t counter)
+{
+    assert(i < strand->committed_count);
+    if (buffer_reserve(&strand->groups, sizeof(struct held_group))) {
+        return ERR_MEMORY;
+    }
+    struct held_group *front = held_strand_at(strand, i);
+    assert(front->arrival == 0 && front->first <= counter && counter < front->last);
+    memmove(front + 1, front, (held_strand_count(strand) - i) * sizeof *front);
+    strand->groups.length += sizeof *front;
+    strand->committed_count++;
+    front[0].last = counter;
+    front[0].oldest_last = MIN(front[0].oldest_last, counter);
+    front[0].newest_first = MIN(front[0].newest_first, counter);
+    front[1].first = front[1].oldest_last = counter + 1;
+    return 0;
 }
 
 void held_strand_merge(struct held_strand *strand, unsigned bits)

@@ -23,6 +23,7 @@ struct held_strand {
     struct buffer groups;
     size_t causes_bytes;
     size_t committed_count; // the later groups belong to the commit that is being built
+    uint64_t forced_last;   // the groups up to this counter wait for nothing in that commit
     size_t released_count;  // so many groups become visible with that commit
 };
 
@@ -44,6 +45,12 @@ int held_strand_push(struct held_strand *strand, struct held_group group,
 
 // Removes the groups from `begin` to before `end`, at the front or the back of the queue.
 void held_strand_remove(struct held_strand *strand, size_t begin, size_t end);
+
+// Returns the index of the first group that ends above the counter, or the number of groups.
+size_t held_strand_find(const struct held_strand *strand, uint64_t counter);
+
+// Splits a committed, merged group after a counter inside it. ERR_MEMORY.
+int held_strand_split(struct held_strand *strand, size_t i, uint64_t counter) MUST_CHECK;
 
 // Merges the groups whose first counters differ only in the lowest `bits` bits.
 void held_strand_merge(struct held_strand *strand, unsigned bits);

@@ -6,8 +6,10 @@
 // before the first group that lacks a cause, until nothing changes. All strands merge at the same
 // counters, so such a cycle cannot reach from the oldest groups to the newest.
 //
-// The record has three vectors: the first held-back counter of each strand, the known causes, and
-// the skipped causes. After a restart, the held-back events of a strand are one merged group.
+// The record has these vectors: the first held-back counter of each strand, the known causes, the
+// skipped causes, the causes of the accepted slots, and those of each held-back strand. It may end
+// after the third, and each strand then waits for all known causes. After a restart, the held-back
+// events of a strand are one merged group, which holdback_show can split.
 
 #include "storage/causal/holdback.h"
 
@@ -15,6 +17,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 // --- Strands -----------------------------------------------------------------------------------
 
@@ -73,6 +76,7 @@ static void settle_strands(struct holdback *holdback)
     for (size_t i = 0; i < strands_count(holdback); i++) {
         struct held_strand *strand = strand_at(holdback, i);
         strand->committed_count = held_strand_count(strand);
+        strand->forced_last = 0;
         if (strand->committed_count > 0) {
             *strand_at(holdback, kept++) = *strand;
         } else {
@@ -113,8 +117,11 @@ int holdback_begin(struct holdback *holdback)
     return causal_view_copy(&holdback->plan, &holdback->view);
 }
 
-int holdback_remember(struct holdback *holdback, const struct version_vector *causes)
+int holdback_set_slot_causes(struct holdback *holdback, const struct version_vector *causes)
 {
+    if (version_vector_merge(&holdback->slots, causes)) {
+        return ERR_MEMORY;
+    }
     return version_vector_merge(&holdback->plan.known, causes);
 }
 
@@ -135,7 +142,7 @@ int holdback_set_causes(struct holdback *holdback, uint16_t actor,
         return ERR_MEMORY;
     }
     version_vector_drop_covered(&holdback->causes, &holdback->plan.shown);
-    return holdback_remember(holdback, &holdback->causes);
+    return version_vector_merge(&holdback->plan.known, &holdback->causes);
 }
 
 int holdback_add(struct holdback *holdback, const struct chunk_header *header, uint64_t arrival,
@@ -178,6 +185,48 @@ int holdback_skip(struct holdback *holdback, struct event_id cause)
     return version_vector_raise(&holdback->waived, cause.actor, cause.counter);
 }
 
+// Whether the strand is stored up to this counter, and can be shown up to there.
+static bool can_show(const struct holdback *holdback, struct version_entry end)
+{
+    if (end.counter <= version_vector_get(&holdback->plan.shown, end.actor)) {
+        return true;
+    }
+    const struct held_strand *strand = find_strand(holdback, end.actor);
+    size_t i = strand ? held_strand_find(strand, end.counter - 1) : 0;
+    if (!strand || i == held_strand_count(strand)) {
+        return false;
+    }
+    const struct held_group *group = held_strand_at(strand, i);
+    return group->last == end.counter || (group->arrival == 0 && group->first <= end.counter);
+}
+
+int holdback_show(struct holdback *holdback, const struct version_vector *events,
+                  const struct version_vector *skipped)
+{
+    for (uint32_t i = 0; i < events->count; i++) {
+        if (!can_show(holdback, events->entries[i])) {
+            return HOLDBACK_MISFIT;
+        }
+    }
+    for (uint32_t i = 0; i < events->count; i++) {
+        const struct version_entry end = events->entries[i];
+        if (end.counter <= version_vector_get(&holdback->plan.shown, end.actor)) {
+            continue;
+        }
+        struct held_strand *strand = find_strand(holdback, end.actor);
+        size_t group = held_strand_find(strand, end.counter - 1);
+        if (held_strand_at(strand, group)->last > end.counter &&
+            held_strand_split(strand, group, end.counter)) {
+            return ERR_MEMORY;
+        }
+        strand->forced_last = MAX(strand->forced_last, end.counter);
+    }
+    if (version_vector_merge(&holdback->plan.skipped, skipped)) {
+        return ERR_MEMORY;
+    }
+    return version_vector_merge(&holdback->plan.known, skipped);
+}
+
 // --- Planning ----------------------------------------------------------------------------------
 
 // Whether the group may depend on events of the cause's strand that are not stored.
@@ -215,7 +264,8 @@ static bool cut_strand(const struct holdback *holdback, struct held_strand *stra
     size_t low = 0;
     size_t high = strand->released_count;
     for (size_t middle = high - 1; low < high; middle = low + (high - low) / 2) {
-        if (must_wait(holdback, held_strand_at(strand, middle))) {
+        const struct held_group *group = held_strand_at(strand, middle);
+        if (group->last > strand->forced_last && must_wait(holdback, group)) {
             high = middle;
         } else {
             low = middle + 1;
@@ -309,6 +359,29 @@ static int plan_strand(struct holdback *holdback, const struct held_strand *stra
                               version_vector_get(&plan->shown, strand->actor) + 1);
 }
 
+static int plan_record(struct holdback *holdback, const struct version_vector *firsts)
+{
+    const struct causal_view *plan = &holdback->plan;
+    struct buffer *record = &holdback->planned_record;
+    buffer_clear(record);
+    if (plan->known.count == 0 && holdback->slots.count == 0) {
+        return 0;
+    }
+    if (version_vector_encode(firsts, record) || version_vector_encode(&plan->known, record) ||
+        version_vector_encode(&plan->skipped, record) ||
+        version_vector_encode(&holdback->slots, record)) {
+        return ERR_MEMORY;
+    }
+    for (uint32_t i = 0; i < firsts->count; i++) {
+        const struct held_strand *strand = find_strand(holdback, firsts->entries[i].actor);
+        const struct held_group *newest = held_strand_at(strand, held_strand_count(strand) - 1);
+        if (version_vector_encode(newest->causes, record)) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}
+
 int holdback_plan(struct holdback *holdback)
 {
     __attribute__((cleanup(version_vector_deinit))) struct version_vector firsts = {0};
@@ -326,15 +399,7 @@ int holdback_plan(struct holdback *holdback)
     version_vector_drop_covered(&plan->known, &plan->shown);
     version_vector_drop_covered(&plan->skipped, &plan->shown);
     plan->version++;
-
-    struct buffer *record = &holdback->planned_record;
-    buffer_clear(record);
-    if (plan->known.count > 0 &&
-        (version_vector_encode(&firsts, record) || version_vector_encode(&plan->known, record) ||
-         version_vector_encode(&plan->skipped, record))) {
-        return ERR_MEMORY;
-    }
-    return plan_runs(holdback);
+    return plan_record(holdback, &firsts) ? ERR_MEMORY : plan_runs(holdback);
 }
 
 void holdback_apply(struct holdback *holdback)
@@ -379,10 +444,29 @@ static int restore_strand(struct holdback *holdback, struct version_entry first,
         .chunks = 1,
     };
     struct held_strand *strand = find_or_add_strand(holdback, first.actor);
-    if (!strand || holdback_set_causes(holdback, first.actor, &holdback->plan.known)) {
+    if (!strand || holdback_set_causes(holdback, first.actor,
+                                       strand_causes_of(&holdback->recorded.held, first.actor))) {
         return ERR_MEMORY;
     }
     return held_strand_push(strand, merged, &holdback->causes, &holdback->plan.shown);
+}
+
+// `rest` is the record after its third vector.
+static int restore_causes(struct holdback *holdback, const struct version_vector *firsts,
+                          struct bytes rest)
+{
+    __attribute__((cleanup(version_vector_deinit))) struct version_vector causes = {0};
+    struct recorded_causes *recorded = &holdback->recorded;
+    bool is_by_strand = rest.length > 0;
+    int err = is_by_strand ? version_vector_decode(&rest, &recorded->slots) : 0;
+    for (uint32_t i = 0; i < firsts->count && err == 0; i++) {
+        err = is_by_strand ? version_vector_decode(&rest, &causes)
+                           : version_vector_copy(&causes, &holdback->plan.known);
+        if (err == 0 && strand_causes_raise(&recorded->held, firsts->entries[i].actor, &causes)) {
+            err = ERR_MEMORY;
+        }
+    }
+    return err ? err : version_vector_copy(&holdback->slots, &recorded->slots);
 }
 
 static int restore_record(struct holdback *holdback, const struct version_vector *held,
@@ -396,6 +480,10 @@ static int restore_record(struct holdback *holdback, const struct version_vector
         if (err) {
             return err;
         }
+    }
+    int err = restore_causes(holdback, &firsts, record);
+    if (err) {
+        return err;
     }
     for (uint32_t i = 0; i < firsts.count; i++) {
         const struct version_entry first = firsts.entries[i];
@@ -444,6 +532,9 @@ void holdback_deinit(struct holdback *holdback)
     causal_view_deinit(&holdback->plan);
     version_vector_deinit(&holdback->waived);
     version_vector_deinit(&holdback->causes);
+    version_vector_deinit(&holdback->slots);
+    version_vector_deinit(&holdback->recorded.slots);
+    strand_causes_deinit(&holdback->recorded.held);
     buffer_deinit(&holdback->strands);
     buffer_deinit(&holdback->runs);
     buffer_deinit(&holdback->released);

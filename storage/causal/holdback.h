@@ -4,6 +4,7 @@
 
 #include "proto/model/chunk.h"
 #include "storage/causal/delivery_map.h"
+#include "storage/causal/recorded_causes.h"
 #include "storage/causal/view.h"
 
 // A zero-initialised struct may be opened or deinitialised.
@@ -13,6 +14,8 @@ struct holdback {
     struct buffer strands;   // struct held_strand, sorted by actor; none is empty after a commit
     struct version_vector waived; // the skipped causes whose strands have not grown since
     struct version_vector causes; // of the chunks that are added next
+    struct version_vector slots;  // the causes of the accepted slots, also the visible ones
+    struct recorded_causes recorded;
     struct causal_view plan;      // the view after the commit that is being built
     struct buffer runs;           // struct delivery_run: the chunks that the plan makes visible
     struct buffer released;       // scratch
@@ -30,8 +33,9 @@ void holdback_deinit(struct holdback *holdback);
 // The functions that build a commit fail only with ERR_MEMORY. holdback_undo must then follow.
 int holdback_begin(struct holdback *holdback) MUST_CHECK;
 
-// Keeps causes in `known`, also over a restart, until they are visible.
-int holdback_remember(struct holdback *holdback, const struct version_vector *causes) MUST_CHECK;
+// Records the causes of all accepted slots, so that the node knows them after a restart.
+int holdback_set_slot_causes(struct holdback *holdback,
+                             const struct version_vector *causes) MUST_CHECK;
 
 // Remembers the causes, and lets the actor's next chunks wait for them. NULL means none.
 int holdback_set_causes(struct holdback *holdback, uint16_t actor,
@@ -44,6 +48,12 @@ int holdback_add(struct holdback *holdback, const struct chunk_header *header, u
 
 // Stops waiting for a strand's missing events up to this id, until that strand grows.
 int holdback_skip(struct holdback *holdback, struct event_id cause) MUST_CHECK;
+
+enum { HOLDBACK_MISFIT = 1 };
+// Makes events visible that include all their causes, except for the `skipped` ones.
+// HOLDBACK_MISFIT: some are not stored, or the vector ends inside a produce; nothing has changed.
+int holdback_show(struct holdback *holdback, const struct version_vector *events,
+                  const struct version_vector *skipped) MUST_CHECK;
 
 // Fills `plan`, `runs` and `planned_record`.
 int holdback_plan(struct holdback *holdback) MUST_CHECK;

@@ -144,6 +144,8 @@ static int builder_add(struct builder *builder, struct append *append)
         return builder_add_hollow(builder, append);
     case APPEND_SKIP_CAUSE:
         return builder_skip_cause(builder, append);
+    case APPEND_SHOW:
+        return builder_show(builder, append);
     }
     append->result = ERR_INVALID;
     return 0;

@@ -118,6 +118,7 @@ int builder_add_chunks(struct builder *builder, struct append *append) MUST_CHEC
 // --- commit_causal.c: which events become visible. The only error is ERR_MEMORY -----------------
 
 int builder_skip_cause(struct builder *builder, struct append *append) MUST_CHECK;
+int builder_show(struct builder *builder, struct append *append) MUST_CHECK;
 // Sets the commit's `causal`, and writes its record. Call it after all appends are added.
 int commit_put_holdback(struct store *store) MUST_CHECK;
 void commit_apply_holdback(struct store *store);        // before `causal` is published

@@ -8,12 +8,14 @@
 #define META_CAUSES "causes"
 #define META_RELAYED "relayed"
 
-// The simulator's limit is tiny, so that its short runs merge groups.
-enum { HOLDBACK_BYTES_MAX = IS_CHECKED ? 2 * KIB : MIB };
-
 struct relayed_events *store_relayed_events(struct store *store)
 {
     return &store->commit->relayed;
+}
+
+const struct recorded_causes *store_recorded_causes(const struct store *store)
+{
+    return &store->commit->holdback.recorded;
 }
 
 // After a crash, the record is that of an earlier stop. Its events were relayed all the same.
@@ -61,8 +63,9 @@ int commit_load_holdback(struct store *store)
     if (err < 0) {
         return err;
     }
+    size_t bytes_max = store->config.held_back_bytes_max;
     err = holdback_open(holdback, &store->published.vector, store->published.ordinal,
-                        buffer_bytes(&record), HOLDBACK_BYTES_MAX);
+                        buffer_bytes(&record), bytes_max != 0 ? bytes_max : MIB);
     if (err) {
         return err == ERR_INVALID ? ERR_CORRUPT : err;
     }
@@ -82,6 +85,13 @@ int builder_skip_cause(struct builder *builder, struct append *append)
         return 0;
     }
     return holdback_skip(&commit->holdback, (struct event_id){append->last, append->actor});
+}
+
+int builder_show(struct builder *builder, struct append *append)
+{
+    int result = holdback_show(&builder->store->commit->holdback, append->shown, append->causes);
+    append->result = result == HOLDBACK_MISFIT ? STORE_GAP : 0;
+    return result < 0 ? result : 0;
 }
 
 int commit_put_holdback(struct store *store)

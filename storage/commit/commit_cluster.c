@@ -44,7 +44,8 @@ int builder_add_vote(struct builder *builder, struct append *append)
     if (err || (append->result != 0 && append->result != STORE_DUPLICATE)) {
         return err;
     }
-    if (append->causes && holdback_remember(&builder->store->commit->holdback, append->causes)) {
+    if (append->causes &&
+        holdback_set_slot_causes(&builder->store->commit->holdback, append->causes)) {
         return ERR_MEMORY;
     }
     return builder_add_records(builder, append);

@@ -505,6 +505,11 @@ unit_tests += {
       'replication/replica_ranges.c',
     ),
   },
+  'replication/alone': {
+    'folder': 'replication',
+    'dependencies': [replication, model, base],
+    'names': ['backlog_watch'],
+  },
   'replication/series': {
     'folder': 'replication',
     'dependencies': [replication, model, base],

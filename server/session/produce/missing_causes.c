@@ -247,6 +247,33 @@ int missing_causes_add_overtaken(struct service *service, struct version_vector 
     return err;
 }
 
+static bool has_held_back(const struct store_port *port, const struct version_vector *events)
+{
+    for (uint32_t i = 0; i < events->count; i++) {
+        uint16_t actor = events->entries[i].actor;
+        uint64_t shown = version_vector_get(store_port_shown(port), actor);
+        if (shown < events->entries[i].counter &&
+            shown < version_vector_get(store_port_vector(port), actor)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool missing_causes_are_held_back(struct service *service)
+{
+    struct missing_causes *causes = &service->node->causes;
+    if (!atomic_load(&causes->has_relayed) && !atomic_load(&causes->has_overtaken)) {
+        return false;
+    }
+    pthread_mutex_lock(&causes->lock);
+    bool is_held_back = has_held_back(service->port, &causes->relayed) ||
+                        has_held_back(service->port, &causes->reported) ||
+                        has_held_back(service->port, &causes->overtaken);
+    pthread_mutex_unlock(&causes->lock);
+    return is_held_back;
+}
+
 struct instant missing_causes_await(struct service *service, enum cause_source source,
                                     struct event_id id, struct instant arrived)
 {

@@ -68,6 +68,9 @@ int missing_causes_copy(struct service *service, enum cause_source source,
 // members can keep the order that this node could not. ERR_MEMORY.
 int missing_causes_add_overtaken(struct service *service, struct version_vector *out) MUST_CHECK;
 
+// Whether produces wait for a relayed event that is stored but not visible, or have skipped one.
+bool missing_causes_are_held_back(struct service *service);
+
 // Returns until when a produce that came at `arrived` waits for a missing event. If that time is
 // reached, the event is skipped and counted, and new ids lie above it unless it is implausible.
 // INSTANT_NEVER: a full disk has kept a relayed event away, so the produce must be refused.

@@ -51,7 +51,6 @@ struct numbered_request {
     bool is_handed;
     enum { GATE_NOT_MET, GATE_WAITING, GATE_PASSED } gate; // see router_gate.c
     struct instant gated_at;
-    uint64_t own_cause; // the head of this node's own strand when the request came
     uint64_t serial;
     struct instant waiting_since;
     struct ballot ballot;

@@ -11,6 +11,8 @@
 #include <sys/param.h>
 
 #include "proto/base/cluster_timeout.h"
+#include "replication/fitness.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -48,6 +50,7 @@ struct machine_causes {
         uint64_t held_first;
         struct event_id head; // of the awaited strand
         int64_t since_ns;     // by running_ns
+        int64_t needed_ns;    // since then, giving it up would have helped
     } stall;
 };
 
@@ -277,26 +280,18 @@ static void mark_overtaken(const struct machine *machine, struct machine_causes 
     mark_unshown(machine, (struct version_entry){.actor = actor, .counter = seen});
 }
 
-void causes_observe_turn(const struct machine *machine)
+static bool is_full(const struct machine *machine)
 {
-    struct machine_causes *state = state_of(machine);
-    if (!state || state->lacks_count == 0) {
-        return;
+    return store_space_changes(machine->store) % 2 != 0;
+}
+
+static bool has_lack_of(const struct lack *lacks, uint32_t count, uint16_t actor)
+{
+    uint32_t i = 0;
+    while (i < count && lacks[i].id.actor != actor) {
+        i++;
     }
-    int64_t now_ns = machine->world->schedule.now.ns;
-    bool is_full = store_space_changes(machine->store) % 2 != 0;
-    uint32_t kept = 0;
-    for (uint32_t i = 0; i < state->lacks_count; i++) {
-        struct lack *lack = &state->lacks[i];
-        lack->since_ns = is_full ? now_ns : lack->since_ns;
-        if (now_ns - lack->since_ns >= TIMEOUT_NS) {
-            mark_overtaken(machine, state, lack->id.actor);
-        }
-        if (!version_vector_covers(&machine->store->published.causal.shown, lack->id)) {
-            state->lacks[kept++] = *lack;
-        }
-    }
-    state->lacks_count = kept;
+    return i < count;
 }
 
 void causes_note_chunk(const struct machine *machine, uint16_t actor, bool is_received)
@@ -386,26 +381,100 @@ static bool lacks_event_below(const struct machine *machine, uint64_t counter)
     return false;
 }
 
+// Whether the series is held back, or the strand of a member that has a link to the machine.
+static bool holds_back_reachable(const struct machine *machine)
+{
+    const struct version_vector *held = &machine->store->published.vector;
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(machine->service->cluster->replica, links);
+    for (uint32_t i = 0; i < held->count; i++) {
+        const struct event_id head = {held->entries[i].counter, held->entries[i].actor};
+        bool is_reachable = head.actor >= SERIES_ACTOR_MIN;
+        for (uint32_t k = 0; k < count; k++) {
+            is_reachable |= links[k].actor == head.actor;
+        }
+        if (is_reachable && !version_vector_covers(&machine->store->published.causal.shown, head)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// A cause may come through another member, so that member's lines count too.
+static bool has_busy_line(const struct machine *machine, int64_t since_ns)
+{
+    struct world *world = machine->world;
+    bool has_relay = replica_indirect_members(machine->service->cluster->replica).count > 0;
+    for (unsigned to = 0; to < world->machines_count; to++) {
+        for (unsigned i = 0; (has_relay || to == machine->index) && i < world->machines_count;
+             i++) {
+            if (network_is_backed_up(&world->network, i, to, since_ns)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+// A cause that stands still must be given up soon if that helps. Otherwise it may be awaited for
+// 32 s each while it may be on a slow line, and while only unreachable members' events wait.
 static void check_stall(const struct machine *machine, struct machine_causes *state)
 {
-    enum { STALL_MS_MAX = 8000, COMMITS_MAX = 8 }; // no node's cluster_timeout exceeds 6 s
+    // No node's cluster_timeout exceeds 6 s.
+    enum { STALL_MS_MAX = 8000, PATIENCE_MS_MAX = 2 * 32000, COMMITS_MAX = 8 };
     const struct causal_view *view = &machine->store->published.causal;
     uint16_t actor = view->missing.entries[0].actor;
     const struct event_id head = {version_vector_get(&machine->store->published.vector, actor),
                                   actor};
     int64_t now_ns = running_ns(state, machine->world->schedule.now.ns);
+    int64_t limit_ns = duration_ms(STALL_MS_MAX).ns + COMMITS_MAX * machine->commit_ns;
     if (state->stall.life != machine->life || state->stall.held_first != view->held_first ||
-        event_id_compare(state->stall.head, head) != 0) {
+        event_id_compare(state->stall.head, head) != 0 || is_full(machine)) {
         state->stall.life = machine->life;
         state->stall.held_first = view->held_first;
         state->stall.head = head;
-        state->stall.since_ns = now_ns;
-    } else if (now_ns - state->stall.since_ns >
-               duration_ms(STALL_MS_MAX).ns + COMMITS_MAX * machine->commit_ns) {
-        world_violation(machine->world, "liveness",
-                        "m%u has held events back for over %d ms, and got nothing of actor %u",
-                        machine->index, STALL_MS_MAX, actor);
+        state->stall.since_ns = state->stall.needed_ns = now_ns;
     }
+    if (!holds_back_reachable(machine) ||
+        has_busy_line(machine, machine->world->schedule.now.ns - limit_ns)) {
+        state->stall.needed_ns = now_ns;
+    }
+    if (now_ns - state->stall.needed_ns > limit_ns ||
+        now_ns - state->stall.since_ns > limit_ns + duration_ms(PATIENCE_MS_MAX).ns) {
+        world_violation(machine->world, "liveness",
+                        "m%u has held events back for %.1f s, and got nothing of actor %u",
+                        machine->index, (double)(now_ns - state->stall.since_ns) / 1e9, actor);
+    }
+}
+
+// A full machine cannot fetch a cause, so that time is no excuse for giving it up.
+void causes_observe_turn(const struct machine *machine)
+{
+    struct machine_causes *state = state_of(machine);
+    if (!state) {
+        return;
+    }
+    int64_t now_ns = machine->world->schedule.now.ns;
+    for (uint32_t actor = 1; is_full(machine) && actor < state->waits_capacity; actor++) {
+        mark_given_up(machine, actor);
+        state->waits[actor].since_ns = running_ns(state, now_ns);
+    }
+    if (machine->store->published.causal.missing.count > 0) {
+        check_stall(machine, state);
+    }
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < state->lacks_count; i++) {
+        struct lack *lack = &state->lacks[i];
+        lack->since_ns = is_full(machine) ? now_ns : lack->since_ns;
+        if (now_ns - lack->since_ns >= TIMEOUT_NS &&
+            !has_lack_of(state->lacks, kept, lack->id.actor)) {
+            mark_overtaken(machine, state, lack->id.actor);
+        }
+        if (!version_vector_covers(&machine->store->published.causal.shown, lack->id)) {
+            state->lacks[kept++] = *lack;
+        }
+    }
+    state->lacks_count = kept;
 }
 
 void causes_visible(const struct machine *machine, struct version_vector *out)
@@ -424,7 +493,6 @@ void causes_visible(const struct machine *machine, struct version_vector *out)
         if (version_vector_covers(shown, head)) {
             continue;
         }
-        check_stall(machine, state);
         if (!lacks_event_below(machine, version_vector_highest(held))) {
             world_violation(machine->world, "causes",
                             "m%u holds event %" PRIu64 ".%u back, but lacks no earlier event",

@@ -393,6 +393,8 @@ static void raise_run(struct machine *machine)
 void machine_open_store(struct machine *machine)
 {
     struct world *world = machine->world;
+    bool has_sites =
+        world->options.has_sick_member && condition_has_sites(world->options.sickness.condition);
     const struct store_config config = {
         .actor = machine->identity.actor,
         .compress = world->options.compress,
@@ -406,6 +408,8 @@ void machine_open_store(struct machine *machine)
         .counters_dropped = machine->received_clock,
         .index_stale_min = 20,
         .list_bytes_max = world->options.short_lists ? 700 : 0,
+        // A tiny limit lets short runs merge groups, but it would distort the gaps of sites.
+        .held_back_bytes_max = has_sites ? 0 : 2 * KIB,
         .seed = 7,
         .now_ms = wall_ms(machine) - (machine->life <= 1 ? world->age_ms : 0), // a log's birth
     };

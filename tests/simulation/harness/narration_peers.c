@@ -65,6 +65,7 @@ static void say_other(const struct peer_message *message)
         [PEER_FORWARDED - PEER_HELLO] = "passes back what its client is to get",
         [PEER_FORWARD_END - PEER_HELLO] = "ends what it passed on for a client",
         [PEER_CAUSES - PEER_HELLO] = "names the causes of its next events",
+        [PEER_SHOWN - PEER_HELLO] = "says which events it shows",
     };
     unsigned kind = message->kind - PEER_HELLO;
     bool is_named = kind < sizeof NAMES / sizeof NAMES[0] && NAMES[kind];

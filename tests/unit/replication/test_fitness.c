@@ -9,54 +9,21 @@ static enum fitness own_fitness(void)
     return replica_fitness(fixture.replica, 0);
 }
 
-static void claim(uint16_t from, uint64_t counter)
-{
-    const struct note_entry entry = {.actor = 2, .counter = counter};
-    fixture_send(from, (struct peer_message){PEER_NOTE, .note = {.entries = &entry, .count = 1}});
-}
-
-static void store(uint64_t counter)
-{
-    const struct strand_head head = {.actor = 2, .last = counter};
-    fixture_step((struct replica_event){.kind = REPLICA_COMMITTED,
-                                        .committed = {.heads = &head, .count = 1}});
-}
-
 static void set_full(bool is_full)
 {
     fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE, .log.is_full = is_full});
 }
 
-START_TEST(a_node_is_behind_while_it_lacks_what_two_others_have_held_for_long)
+START_TEST(a_node_that_was_far_behind_says_so_for_a_while_longer)
 {
     fixture_open_without_series();
-    claim(2, 1000);
-    fixture_run(8000);
-    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
-    claim(3, 1000);
-    fixture_run(4000);
-    ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
-    fixture_run(2000);
-    ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
-    store(1000);
+    fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE, .log.is_far_behind = true});
+    ck_assert_int_eq(own_fitness(), FITNESS_BACKLOG);
+    fixture_step((struct replica_event){.kind = REPLICA_LOG_STATE});
     fixture_run(9000);
     ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
     fixture_run(2000);
     ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
-    fixture_close();
-}
-END_TEST
-
-START_TEST(a_node_that_always_lacks_only_the_newest_events_is_fit)
-{
-    fixture_open_without_series();
-    for (uint64_t counter = 1000; counter < 1020; counter++) {
-        claim(2, counter + 1);
-        claim(3, counter + 1);
-        store(counter);
-        fixture_run(1000);
-        ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
-    }
     fixture_close();
 }
 END_TEST
@@ -92,7 +59,9 @@ START_TEST(a_node_with_a_branch_is_behind_also_after_its_rescue)
     enum { FORMER_ACTOR = 2 };
     fixture_open_without_series();
     struct replica *replica = fixture.replica;
-    store(1000);
+    const struct strand_head head = {.actor = FORMER_ACTOR, .last = 1000};
+    fixture_step((struct replica_event){.kind = REPLICA_COMMITTED,
+                                        .committed = {.heads = &head, .count = 1}});
     if (_i == 0) {
         ck_assert_ptr_nonnull(strand_limit_set(replica, replica->actor, LIMIT_FORKED, 0));
     } else {
@@ -149,8 +118,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("replication/fitness");
-    suite_add(suite, a_node_is_behind_while_it_lacks_what_two_others_have_held_for_long);
-    suite_add(suite, a_node_that_always_lacks_only_the_newest_events_is_fit);
+    suite_add(suite, a_node_that_was_far_behind_says_so_for_a_while_longer);
     suite_add(suite, a_full_disk_counts_at_once);
     suite_add(suite, a_slow_disk_counts_at_once_and_for_a_while_longer);
     suite_add_loop(suite, a_node_with_a_branch_is_behind_also_after_its_rescue, 0, 2);

@@ -168,11 +168,13 @@ START_TEST(a_member_that_falls_behind_a_third_one_pulls_from_that_one)
 }
 END_TEST
 
-START_TEST(a_member_that_merely_catches_up_keeps_its_source)
+START_TEST(a_member_that_catches_up_leaves_a_slow_source_and_does_not_return_at_once)
 {
     struct network *network = trailing(100, 0);
-    ck_assert_int_eq(other_end(network, 1, source_of(network, 1, 1)), 0);
-    ck_assert(!network_is_level(network));
+    ck_assert_int_eq(other_end(network, 1, source_of(network, 1, 1)), 2);
+    ck_assert(network_run_until(network, network_is_level, 100));
+    network_run(network, 1000);
+    ck_assert_int_eq(other_end(network, 1, source_of(network, 1, 1)), 2);
     network_free(network);
 }
 END_TEST
@@ -405,7 +407,7 @@ int main(void)
     suite_add(suite, a_link_that_stays_is_the_source_before_anything_comes);
     suite_add(suite, a_source_that_brings_nothing_is_changed);
     suite_add(suite, a_member_that_falls_behind_a_third_one_pulls_from_that_one);
-    suite_add(suite, a_member_that_merely_catches_up_keeps_its_source);
+    suite_add(suite, a_member_that_catches_up_leaves_a_slow_source_and_does_not_return_at_once);
     suite_add(suite, a_large_message_in_transit_is_not_a_stall);
     suite_add(suite, sources_that_need_long_for_one_frame_get_the_time);
     suite_add(suite, the_actor_is_the_source_again_before_anything_comes);

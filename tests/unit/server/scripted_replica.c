@@ -334,6 +334,11 @@ bool replica_has_caught_up(const struct replica *replica)
     return true;
 }
 
+bool replica_fetches_slowly(const struct replica *replica)
+{
+    return false;
+}
+
 bool replica_is_restoring(const struct replica *replica)
 {
     return false;

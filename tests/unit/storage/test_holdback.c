@@ -156,12 +156,84 @@ START_TEST(the_causes_of_an_accepted_slot_survive_a_restart)
     struct node node;
     struct version_vector causes = parse("@5.3");
     node_open(&node, SIZE_MAX);
-    ck_assert_int_eq(holdback_remember(&node.holdback, &causes), 0);
+    ck_assert_int_eq(holdback_set_slot_causes(&node.holdback, &causes), 0);
     commit(&node);
     node_restart(&node);
     expect(&node.holdback.view.known, "@5.3");
     expect(&node.holdback.view.missing, "@");
+    receive(&node, 3, 5, 5, "@");
+    node_restart(&node);
+    expect(&node.holdback.view.known, "@");
+    expect(&node.holdback.recorded.slots, "@5.3"); // another voter may still lack it
     version_vector_deinit(&causes);
+    node_close(&node);
+}
+END_TEST
+
+START_TEST(each_strand_keeps_its_own_causes_over_a_restart)
+{
+    struct node node;
+    node_open(&node, SIZE_MAX);
+    receive(&node, 2, 900, 900, "@800.1");
+    receive(&node, 3, 901, 901, "@5.4");
+    node_restart(&node);
+    receive(&node, 4, 5, 5, "@");
+    expect(&node.holdback.view.shown, "@901.3,5.4");
+    expect(strand_causes_of(&node.holdback.recorded.held, 2), "@800.1");
+    node_close(&node);
+}
+END_TEST
+
+START_TEST(a_record_with_three_vectors_lets_each_strand_wait_for_all_causes)
+{
+    struct node node;
+    node_open(&node, SIZE_MAX);
+    receive(&node, 2, 900, 900, "@800.1");
+    receive(&node, 3, 901, 901, "@5.4");
+    struct bytes rest = buffer_bytes(&node.holdback.record);
+    for (int i = 0; i < 3; i++) {
+        ck_assert_int_eq(version_vector_skip(&rest), 0);
+    }
+    node.holdback.record.length -= rest.length;
+    node_restart(&node);
+    receive(&node, 4, 5, 5, "@");
+    expect(&node.holdback.view.shown, "@5.4");
+    receive(&node, 1, 800, 800, "@");
+    expect(&node.holdback.view.shown, "@800.1,900.2,901.3,5.4");
+    node_close(&node);
+}
+END_TEST
+
+static int show(struct node *node, const char *events, const char *skipped)
+{
+    struct version_vector vectors[] = {parse(events), parse(skipped)};
+    int result = holdback_show(&node->holdback, &vectors[0], &vectors[1]);
+    version_vector_deinit(&vectors[0]);
+    version_vector_deinit(&vectors[1]);
+    commit(node);
+    return result;
+}
+
+START_TEST(what_another_member_shows_is_shown_once_it_is_stored)
+{
+    struct node node;
+    node_open(&node, SIZE_MAX);
+    receive(&node, 2, 10, 12, "@8.1");
+    receive(&node, 2, 900, 900, "@800.1");
+    receive(&node, 3, 20, 20, "@12.2");
+    ck_assert_int_eq(show(&node, "@3.1,12.2", "@"), HOLDBACK_MISFIT);
+    ck_assert_int_eq(show(&node, "@11.2", "@"), HOLDBACK_MISFIT);
+    expect(&node.holdback.view.shown, "@");
+    if (_i == 1) {
+        node_restart(&node); // merges the two produces
+    }
+    ck_assert_int_eq(show(&node, "@12.2", "@8.1"), 0);
+    expect(&node.holdback.view.shown, "@12.2,20.3");
+    expect(&node.holdback.view.skipped, "@8.1");
+    expect(&node.holdback.view.missing, "@800.1");
+    node_restart(&node);
+    receive(&node, 1, 800, 800, "@");
+    expect(&node.holdback.view.shown, "@800.1,900.2,20.3");
     node_close(&node);
 }
 END_TEST
@@ -321,6 +393,9 @@ int main(void)
 {
     Suite *suite = suite_create("holdback");
     suite_add(suite, an_effect_waits_for_its_cause_and_other_strands_go_on);
+    suite_add(suite, each_strand_keeps_its_own_causes_over_a_restart);
+    suite_add(suite, a_record_with_three_vectors_lets_each_strand_wait_for_all_causes);
+    suite_add_loop(suite, what_another_member_shows_is_shown_once_it_is_stored, 0, 2);
     suite_add(suite, a_produce_that_ends_above_an_event_is_not_its_cause);
     suite_add(suite, an_empty_range_does_not_move_the_end_of_a_produce);
     suite_add(suite, a_skipped_cause_is_awaited_again_when_its_strand_grows);

@@ -1,5 +1,4 @@
-// The sweep against the fixture's model. The checks read the disk itself, because readers hide
-// removed events whether they are swept or not.
+// The sweep against the fixture's model. Readers hide unswept events, so the checks read the disk.
 #include <dirent.h>
 #include <glob.h>
 

@@ -243,6 +243,10 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
     case PEER_POLICIES:
         assert_same_policies(&a->policies, &b->policies);
         return;
+    case PEER_SHOWN:
+        ck_assert_int_eq(a->shown.asks, b->shown.asks);
+        assert_same_text(a->shown.vectors, b->shown.vectors);
+        return;
     case PEER_CAUSES:
     case PEER_REMOVALS:
         assert_same_text(a->vector, b->vector);

@@ -11,7 +11,7 @@ const enum peer_message_kind PEER_KINDS[] = {
     PEER_HELLO,    PEER_PROOF,   PEER_NOTE,      PEER_PROMISES,    PEER_MEMBERS, PEER_PULL,
     PEER_UNPULL,   PEER_CREDIT,  PEER_CHUNKS,    PEER_HEARTBEAT,   PEER_ASK,     PEER_ANSWER,
     PEER_REFUSE,   PEER_FORWARD, PEER_FORWARDED, PEER_FORWARD_END, PEER_LOST,    PEER_VOTING,
-    PEER_NUMBERED, PEER_JUDGED,  PEER_REMOVALS,  PEER_POLICIES,    PEER_CAUSES,
+    PEER_NUMBERED, PEER_JUDGED,  PEER_REMOVALS,  PEER_POLICIES,    PEER_CAUSES,  PEER_SHOWN,
 };
 const size_t PEER_KINDS_COUNT = sizeof PEER_KINDS / sizeof PEER_KINDS[0];
 
@@ -340,6 +340,10 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         return;
     case PEER_POLICIES:
         sample_policies(sample, &message_out->policies);
+        return;
+    case PEER_SHOWN:
+        message_out->shown.asks = number(sample, 1) != 0;
+        message_out->shown.vectors = text(sample, 1000);
         return;
     case PEER_CAUSES:
     case PEER_REMOVALS:
