@@ -44,14 +44,14 @@ struct look {
 
 // --- Clocks ------------------------------------------------------------------------------------
 
-static struct duration scaled(const struct backlog_watch *watch, int64_t ms)
+static struct duration scaled_ms(const struct backlog_watch *watch, int64_t ms)
 {
     return duration_ms(cluster_timeout_scale_ms(watch->cluster_timeout_ms, ms));
 }
 
 static bool has_passed(const struct backlog_watch *watch, struct instant since, int64_t ms)
 {
-    return instant_reached(instant_add(since, scaled(watch, ms)), watch->now);
+    return instant_reached(instant_add(since, scaled_ms(watch, ms)), watch->now);
 }
 
 static bool is_running(const struct backlog_clock *clock)
@@ -63,7 +63,7 @@ static bool is_delayed(const struct backlog_watch *watch, const struct backlog_c
                        int64_t ms)
 {
     return is_running(clock) &&
-           (clock->previous.ns >= scaled(watch, ms).ns || has_passed(watch, clock->since, ms));
+           (clock->previous.ns >= scaled_ms(watch, ms).ns || has_passed(watch, clock->since, ms));
 }
 
 static enum backlog_level level_of(const struct backlog_watch *watch,
@@ -105,7 +105,7 @@ static struct instant clock_deadline(const struct backlog_watch *watch,
         return INSTANT_NEVER;
     }
     int64_t ms = has_passed(watch, clock->since, BRIEF_MS) ? LASTING_MS : BRIEF_MS;
-    return instant_add(clock->since, scaled(watch, ms));
+    return instant_add(clock->since, scaled_ms(watch, ms));
 }
 
 // --- Who holds a strand ------------------------------------------------------------------------

@@ -520,7 +520,11 @@ void sources_noted(struct replica *replica, struct link *link)
 void sources_link_down(struct replica *replica, link_id link)
 {
     struct sources_state *state = &replica->sources;
+    const struct link *ended = link_find(replica, link);
     for (uint32_t i = 0; i < state->count; i++) {
+        if (ended && ended->actor == series_origin(replica, state->entries[i].actor)) {
+            state->entries[i].detour_until = replica->now; // the next direct link may be fast
+        }
         if (state->entries[i].link == link) {
             state->entries[i].link = 0;
             source_mark(replica, &state->entries[i]);

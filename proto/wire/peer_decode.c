@@ -350,6 +350,17 @@ static void unpack_refuse(struct unpack *unpack, struct peer_refuse *refuse)
     refuse->text = unpack_text_within(unpack, PEER_TEXT_BYTES_MAX, "text");
 }
 
+static void unpack_of_series(struct unpack *unpack, uint64_t id, struct peer_message *message)
+{
+    if (message->kind == PEER_VOTING) {
+        unpack_voting(unpack, &message->voting);
+    } else if (message->kind == PEER_NUMBERED) {
+        unpack_numbered(unpack, id, &message->numbered);
+    } else {
+        unpack_judged(unpack, id, &message->judged);
+    }
+}
+
 static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scratch *scratch,
                             struct peer_message *message)
 {
@@ -406,10 +417,9 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         unpack_lost(unpack, &message->lost);
         return;
     case PEER_VOTING:
-        unpack_voting(unpack, &message->voting);
-        return;
     case PEER_NUMBERED:
-        unpack_numbered(unpack, id, &message->numbered);
+    case PEER_JUDGED:
+        unpack_of_series(unpack, id, message);
         return;
     case PEER_POLICIES:
         unpack_policies(unpack, &message->policies);
@@ -422,8 +432,6 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
     case PEER_REMOVALS:
         message->vector = unpack_bin(unpack, "cursor");
         return;
-    case PEER_JUDGED:
-        unpack_judged(unpack, id, &message->judged);
     }
 }
 

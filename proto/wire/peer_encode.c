@@ -252,6 +252,17 @@ static void pack_refuse(struct pack *pack, const struct peer_refuse *refuse)
     pack_text_within(pack, refuse->text, PEER_TEXT_BYTES_MAX);
 }
 
+static void pack_of_series(struct pack *pack, const struct peer_message *message)
+{
+    if (message->kind == PEER_VOTING) {
+        pack_voting(pack, &message->voting);
+    } else if (message->kind == PEER_NUMBERED) {
+        pack_numbered(pack, &message->numbered);
+    } else {
+        pack_judged(pack, &message->judged);
+    }
+}
+
 static void pack_elements(struct pack *pack, const struct peer_message *message)
 {
     switch (message->kind) {
@@ -305,10 +316,9 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_lost(pack, &message->lost);
         return;
     case PEER_VOTING:
-        pack_voting(pack, &message->voting);
-        return;
     case PEER_NUMBERED:
-        pack_numbered(pack, &message->numbered);
+    case PEER_JUDGED:
+        pack_of_series(pack, message);
         return;
     case PEER_POLICIES:
         pack_policies(pack, &message->policies);
@@ -320,9 +330,6 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
     case PEER_CAUSES:
     case PEER_REMOVALS:
         pack_bin(pack, message->vector);
-        return;
-    case PEER_JUDGED:
-        pack_judged(pack, &message->judged);
         return;
     }
     assert(!"a kind of message between members");

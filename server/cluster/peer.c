@@ -438,6 +438,27 @@ static bool take_ask_of_driver(struct peer *peer, const struct peer_ask *ask)
     return ask->kind == ASK_CHUNK || ask->kind == ASK_COUNTS;
 }
 
+static int take_shown(struct peer *peer, const struct peer_shown *shown)
+{
+    int err = peer_take_shown(peer, shown);
+    if (err == ERR_MEMORY) {
+        peer_end(peer, 0, "out of memory");
+    } else if (err) {
+        return peer_malformed(peer, "the vectors of visible events are malformed");
+    }
+    return err;
+}
+
+static bool take_answer_of_driver(struct peer *peer, const struct peer_answer *answer)
+{
+    if (!(answer->token & TOKEN_OF_DRIVER)) {
+        return false;
+    }
+    cluster_counts_answer(peer->cluster, peer, answer);
+    cluster_repair_answer(peer->cluster, peer, answer);
+    return true;
+}
+
 // What is not for the log or for consumers is for the replica to judge.
 static int take_linked(struct peer *peer, const struct peer_message *message)
 {
@@ -460,7 +481,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
     case PEER_CAUSES:
         return peer_take_vector(peer, message->vector, &peer->in.causes);
     case PEER_SHOWN:
-        return peer_take_shown(peer, &message->shown);
+        return take_shown(peer, &message->shown);
     case PEER_PULL:
         err = peer_pull(peer, &message->pull);
         break;
@@ -476,9 +497,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         }
         break;
     case PEER_ANSWER:
-        if (message->answer.token & TOKEN_OF_DRIVER) {
-            cluster_counts_answer(peer->cluster, peer, &message->answer);
-            cluster_repair_answer(peer->cluster, peer, &message->answer);
+        if (take_answer_of_driver(peer, &message->answer)) {
             return 0;
         }
         break;

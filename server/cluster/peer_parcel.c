@@ -52,6 +52,20 @@ static void pack_hello(struct packer *packer, struct peer_hello *hello)
     pack(packer, &hello->access_held);
 }
 
+static void pack_of_series(struct packer *packer, struct peer_message *message)
+{
+    if (message->kind == PEER_VOTING) {
+        pack(packer, &message->voting.slot);
+    } else if (message->kind == PEER_NUMBERED) {
+        pack(packer, &message->numbered.conditions.producer);
+        pack(packer, &message->numbered.events);
+        pack(packer, &message->numbered.steps);
+    } else {
+        pack(packer, &message->judged.text);
+        pack(packer, &message->judged.results);
+    }
+}
+
 static void pack_message(struct packer *packer, struct peer_message *message)
 {
     switch (message->kind) {
@@ -91,12 +105,9 @@ static void pack_message(struct packer *packer, struct peer_message *message)
         pack(packer, &message->forward_end.untaken);
         return;
     case PEER_VOTING:
-        pack(packer, &message->voting.slot);
-        return;
     case PEER_NUMBERED:
-        pack(packer, &message->numbered.conditions.producer);
-        pack(packer, &message->numbered.events);
-        pack(packer, &message->numbered.steps);
+    case PEER_JUDGED:
+        pack_of_series(packer, message);
         return;
     case PEER_POLICIES:
         pack(packer, &message->policies.changes);
@@ -107,10 +118,6 @@ static void pack_message(struct packer *packer, struct peer_message *message)
     case PEER_CAUSES:
     case PEER_REMOVALS:
         pack(packer, &message->vector);
-        return;
-    case PEER_JUDGED:
-        pack(packer, &message->judged.text);
-        pack(packer, &message->judged.results);
         return;
     case PEER_HEARTBEAT:
         pack(packer, &message->heartbeat.access_held);

@@ -124,12 +124,8 @@ int peer_take_shown(struct peer *peer, const struct peer_shown *message)
     if (err == 0 && !state->has_greeted) {
         err = cluster_note_forwarded(peer->cluster, peer->hello->message.hello.actor, &forwarded);
     }
-    if (err == ERR_MEMORY) {
-        peer_end(peer, 0, "out of memory");
-        return err;
-    }
     if (err) {
-        return peer_malformed(peer, "the vectors of visible events are malformed");
+        return err;
     }
     state->has_greeted = true;
     if (message->asks) {

@@ -322,7 +322,7 @@ void peer_causes_deinit(struct peer *peer);
 void peer_tell_shown(struct peer *peer, bool asks);
 // Events have waited for a while: asks the members that have no open question.
 void cluster_ask_what_is_shown(struct cluster *cluster);
-// A negative result has ended the link.
+// ERR_MEMORY, ERR_INVALID (the vectors are malformed).
 int peer_take_shown(struct peer *peer, const struct peer_shown *message) MUST_CHECK;
 // Each turn: shows the events that the member shows, once all of them are stored.
 void peer_show_same(struct peer *peer);

@@ -36,7 +36,7 @@ void guest_add_credit(struct attachment *attachment, uint64_t bytes)
 
 // --- Out ---------------------------------------------------------------------------------------
 
-static bool passes(const struct letter *letter, struct forward_gate gate)
+static bool letter_passes(const struct letter *letter, struct forward_gate gate)
 {
     struct bytes rest = letter->block
                             ? bytes_of(letter->block->data + letter->offset, letter->length)
@@ -55,7 +55,7 @@ static bool passes(const struct letter *letter, struct forward_gate gate)
 bool peer_forwards_can_resume(const struct peer_forwards *peer, struct forward_gate gate)
 {
     struct list_node *link = peer->is_held_back ? list_first(&peer->outbox) : NULL;
-    return link && passes(container_of(link, struct letter, link), gate);
+    return link && letter_passes(container_of(link, struct letter, link), gate);
 }
 
 // A TAKE may be stopped while its answer is held back. It then moves on without those events.
@@ -86,7 +86,7 @@ bool guests_next(struct peer_forwards *peer, struct forward_gate gate,
         return false;
     }
     struct letter *letter = container_of(link, struct letter, link);
-    if (!passes(letter, gate)) {
+    if (!letter_passes(letter, gate)) {
         peer->is_held_back = true;
         return false;
     }

@@ -107,7 +107,7 @@ TABLE = {
     + ["replication/replica.h", "replication/fitness.h"],  # for the links that the cluster passes
     "server/numbered": MODEL
     + ["storage/store.h", "storage/row_lookup.h", "storage/timers_query.h"]
-    + ["replication/series_status.h", "server/session/"],
+    + ["replication/backlog_watch.h", "replication/series_status.h", "server/session/"],
     "server/retention": MODEL
     + ["storage/store.h", "storage/removal/expired.h", "replication/replica.h", "server/session/"]
     + ["replication/fitness.h"]  # a node with a forked branch removes nothing
@@ -121,6 +121,8 @@ TABLE = {
         "storage/store.h",
         "storage/timers_query.h",
         "storage/identity.h",
+        "storage/causal/recorded_causes.h",
+        "replication/backlog_watch.h",
         "replication/fitness.h",
         "replication/replica.h",
         "replication/series_status.h",

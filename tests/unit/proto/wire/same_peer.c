@@ -183,6 +183,17 @@ static void assert_same_refuse(const struct peer_refuse *a, const struct peer_re
     assert_same_text(a->text, b->text);
 }
 
+static void assert_same_of_series(const struct peer_message *a, const struct peer_message *b)
+{
+    if (a->kind == PEER_VOTING) {
+        assert_same_voting(&a->voting, &b->voting);
+    } else if (a->kind == PEER_NUMBERED) {
+        assert_same_numbered(&a->numbered, &b->numbered);
+    } else {
+        assert_same_judged(&a->judged, &b->judged);
+    }
+}
+
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)
 {
     ck_assert_int_eq(a->kind, b->kind);
@@ -237,8 +248,10 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
     case PEER_LOST:
         assert_same_lost(&a->lost, &b->lost);
         return;
+    case PEER_VOTING:
     case PEER_NUMBERED:
-        assert_same_numbered(&a->numbered, &b->numbered);
+    case PEER_JUDGED:
+        assert_same_of_series(a, b);
         return;
     case PEER_POLICIES:
         assert_same_policies(&a->policies, &b->policies);
@@ -251,10 +264,5 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
     case PEER_REMOVALS:
         assert_same_text(a->vector, b->vector);
         return;
-    case PEER_JUDGED:
-        assert_same_judged(&a->judged, &b->judged);
-        return;
-    case PEER_VOTING:
-        assert_same_voting(&a->voting, &b->voting);
     }
 }

@@ -283,6 +283,17 @@ static void sample_forward(struct sample *sample, struct peer_forward *forward)
     forward->message = text(sample, 70000);
 }
 
+static void sample_of_series(struct sample *sample, struct peer_message *message_out)
+{
+    if (message_out->kind == PEER_VOTING) {
+        sample_voting(sample, &message_out->voting);
+    } else if (message_out->kind == PEER_NUMBERED) {
+        sample_numbered(sample, &message_out->numbered);
+    } else {
+        sample_judged(sample, &message_out->judged);
+    }
+}
+
 void sample_peer(struct sample *sample, enum peer_message_kind kind,
                  struct peer_message *message_out)
 {
@@ -335,8 +346,10 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
     case PEER_FORWARD_END:
         sample_forward_end(sample, &message_out->forward_end);
         return;
+    case PEER_VOTING:
     case PEER_NUMBERED:
-        sample_numbered(sample, &message_out->numbered);
+    case PEER_JUDGED:
+        sample_of_series(sample, message_out);
         return;
     case PEER_POLICIES:
         sample_policies(sample, &message_out->policies);
@@ -348,12 +361,6 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
     case PEER_CAUSES:
     case PEER_REMOVALS:
         message_out->vector = text(sample, 1000);
-        return;
-    case PEER_JUDGED:
-        sample_judged(sample, &message_out->judged);
-        return;
-    case PEER_VOTING:
-        sample_voting(sample, &message_out->voting);
         return;
     case PEER_LOST:
         sample_lost(sample, &message_out->lost);

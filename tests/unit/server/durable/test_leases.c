@@ -155,12 +155,11 @@ START_TEST(nothing_is_answered_only_after_the_cursor_of_the_asking_node)
 }
 END_TEST
 
-START_TEST(a_take_at_a_stalled_coordinator_times_out_and_the_next_one_serves)
+START_TEST(a_take_at_a_stalled_coordinator_moves_to_the_next_one)
 {
     take_at_stalled_coordinator();
     cluster_pass_ms(&fixture, 7000);
-    EXPECT(answer(&first), "timeout");
-    EXPECT(take(&first, "", 1), "1 ");
+    EXPECT(answer(&first), "1 ");
     fixture.nodes[coordinator].is_store_frozen = false;
 }
 END_TEST
@@ -606,7 +605,7 @@ int main(void)
     };
     const TTest *once[] = {
         nothing_is_answered_only_after_the_cursor_of_the_asking_node,
-        a_take_at_a_stalled_coordinator_times_out_and_the_next_one_serves,
+        a_take_at_a_stalled_coordinator_moves_to_the_next_one,
         a_take_does_not_wait_for_events_after_a_seal,
         an_answer_that_crosses_the_cancellation_goes_back,
         told_notices_are_bounded_but_stay_while_their_holder_has_events,
