@@ -280,7 +280,13 @@ static const struct strand_flow *find_lagging_flow(const struct backlog_watch *w
 {
     const struct strand_flow *flow =
         needs_flow(watch, id.actor) ? find_flow(watch, id.actor) : NULL;
-    return flow && !flow->is_stuck && flow->confirmed < id.counter ? flow : NULL;
+    if (!flow || flow->is_stuck || flow->confirmed >= id.counter) {
+        return NULL;
+    }
+    // A job can overtake its event, which may then be lost with its writer.
+    bool is_lost =
+        id.counter > flow->newest.counter && has_passed(watch, flow->changed_at, STUCK_UNSEEN_MS);
+    return is_lost ? NULL : flow;
 }
 
 static bool has_lagging_flow(const struct backlog_watch *watch, const struct version_vector *events)

@@ -27,6 +27,7 @@ void strand_flow_init(struct strand_flow *flow, uint16_t actor, uint64_t head, s
     *flow = (struct strand_flow){
         .actor = actor,
         .moved_at = now,
+        .changed_at = now,
         .oldest.counter = head,
         .newest.counter = head,
         .window_at = now,
@@ -82,6 +83,7 @@ void strand_flow_confirm(struct strand_flow *flow, uint64_t confirmed, uint64_t 
         flow->moved_at = now;
         flow->is_stuck = false;
     }
+    flow->changed_at = confirmed != flow->confirmed ? now : flow->changed_at;
     bool has_fallen = confirmed < MIN(flow->confirmed, flow->oldest.counter);
     flow->confirmed = confirmed;
     drop_confirmed_marks(flow);

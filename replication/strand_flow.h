@@ -19,9 +19,10 @@ struct flow_mark {
 
 struct strand_flow {
     uint16_t actor;
-    uint64_t confirmed;      // a majority holds the strand up to here
-    struct instant moved_at; // when that last changed, or included all that this node holds
-    bool is_stuck;           // it has not moved for so long that nothing waits for it any more
+    uint64_t confirmed;        // a majority holds the strand up to here
+    struct instant moved_at;   // when that last changed, or included all that this node holds
+    struct instant changed_at; // when `confirmed` last changed
+    bool is_stuck;             // it has not moved for so long that nothing waits for it any more
 
     struct flow_mark oldest; // nothing is known of the bytes before it
     struct buffer marks;     // those between the two, ascending

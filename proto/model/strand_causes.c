@@ -75,5 +75,8 @@ int strand_causes_raise(struct strand_causes *table, uint16_t actor,
     if (causes->count > PEER_ENTRIES_MAX || vector->count > PEER_ENTRIES_MAX) {
         return ERR_LIMIT;
     }
-    return version_vector_merge(vector, causes) ? ERR_MEMORY : version_vector_set(vector, actor, 0);
+    if (version_vector_merge(vector, causes)) {
+        return ERR_MEMORY;
+    }
+    return actor != 0 ? version_vector_set(vector, actor, 0) : 0;
 }

@@ -350,6 +350,12 @@ static void unpack_refuse(struct unpack *unpack, struct peer_refuse *refuse)
     refuse->text = unpack_text_within(unpack, PEER_TEXT_BYTES_MAX, "text");
 }
 
+static void unpack_shown(struct unpack *unpack, struct peer_shown *shown)
+{
+    shown->asks = unpack_bool(unpack, "asks");
+    shown->vectors = unpack_bin(unpack, "cursors");
+}
+
 static void unpack_of_series(struct unpack *unpack, uint64_t id, struct peer_message *message)
 {
     if (message->kind == PEER_VOTING) {
@@ -425,8 +431,7 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         unpack_policies(unpack, &message->policies);
         return;
     case PEER_SHOWN:
-        message->shown.asks = unpack_bool(unpack, "asks");
-        message->shown.vectors = unpack_bin(unpack, "cursors");
+        unpack_shown(unpack, &message->shown);
         return;
     case PEER_CAUSES:
     case PEER_REMOVALS:

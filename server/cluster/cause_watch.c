@@ -35,7 +35,7 @@ struct strand_gap {
 struct situation {
     bool is_full;
     bool is_line_busy; // a backlog is coming over a slow line
-    bool is_needed;    // a linked member's events wait, or the series, or this node's produces
+    bool is_needed;    // a reachable member's events wait, or the series, or this node's produces
 };
 
 static struct service *service_of(const struct cause_watch *watch)
@@ -201,6 +201,7 @@ static bool find_waiting_strands(struct cause_watch *watch, struct situation *si
     const struct version_vector *stored = store_port_vector(port);
     struct replica_link links[LINKS_MAX];
     uint32_t links_count = replica_links(watch->cluster->replica, links);
+    const struct indirect_members indirect = replica_indirect_members(watch->cluster->replica);
     bool has_waited = false;
     for (uint32_t i = 0; i < stored->count; i++) {
         uint16_t actor = stored->entries[i].actor;
@@ -208,9 +209,9 @@ static bool find_waiting_strands(struct cause_watch *watch, struct situation *si
         uint64_t first = shown < stored->entries[i].counter ? shown + 1 : 0;
         if (first != 0 && first == version_vector_get(&watch->waiting, actor)) {
             has_waited = true;
-            situation->is_needed |= actor >= SERIES_ACTOR_MIN ||
-                                    actor == node_actor(watch->cluster->node) ||
-                                    is_linked(links, links_count, actor);
+            situation->is_needed |=
+                actor >= SERIES_ACTOR_MIN || actor == node_actor(watch->cluster->node) ||
+                is_linked(links, links_count, actor) || indirect_members_has(&indirect, actor);
         }
         (void)!version_vector_set(&watch->waiting, actor, first);
     }

@@ -476,6 +476,7 @@ void cluster_shut_down(struct cluster *cluster)
         return;
     }
     cluster->is_over = true;
+    cluster_await_relayed(cluster); // a clean stop keeps the wait that a crash has left
     atomic_store(&cluster->node->view.is_leader, false);
     atomic_store(&cluster->node->view.is_coordinator, false);
     LIST_FOR_EACH(&cluster->peers, link)

@@ -78,7 +78,9 @@ static bool can_others_show(const struct cluster *cluster, struct event_id job)
             : strand_causes_of(&cluster->causes.by_strand, job.actor);
     for (uint32_t i = 0; i < causes->count; i++) {
         const struct version_entry cause = causes->entries[i];
-        const struct event_id id = {MIN(cause.counter, job.counter), cause.actor};
+        // The job is visible here, so this node has given up any cause beyond its visible events.
+        uint64_t shown = version_vector_get(store_port_shown(cluster->service->port), cause.actor);
+        const struct event_id id = {MIN(MIN(cause.counter, job.counter), shown), cause.actor};
         if (id.actor != job.actor && !is_held_or_sent(cluster, id)) {
             return false;
         }

@@ -54,9 +54,26 @@ static void update_end(struct cluster *cluster)
     }
 }
 
+// A retired member will never say which jobs it has forwarded.
+static void forget_retired(struct cluster *cluster)
+{
+    struct cluster_causes *causes = &cluster->causes;
+    for (uint32_t i = 0; !causes->knows_relayed && cluster->has_accepted_events &&
+                         i < replica_members_count(cluster->replica);
+         i++) {
+        struct replica_member member;
+        replica_member_at(cluster->replica, i, &member);
+        if (member.state == MEMBER_GONE) {
+            (void)!version_vector_set(&causes->unheard, member.actor, 0);
+            causes->knows_relayed = causes->unheard.count == 0;
+        }
+    }
+}
+
 bool cluster_publish_reports(struct cluster *cluster)
 {
     if (cluster->has_new_reports) {
+        forget_retired(cluster);
         update_end(cluster);
     }
     bool is_comparing = replica_is_comparing(cluster->replica);

@@ -46,6 +46,7 @@ static bool is_view_sound(const struct peer *peer, const struct version_vector *
 static bool may_have_overtaken(struct cluster *cluster)
 {
     __attribute__((cleanup(version_vector_deinit))) struct version_vector jobs = {0};
+    store_port_cut_at_seals(cluster->service->port, &cluster->causes.relayed_earlier);
     version_vector_drop_covered(&cluster->causes.relayed_earlier,
                                 store_port_shown(cluster->service->port));
     return cluster->causes.relayed_earlier.count > 0 ||
@@ -196,6 +197,9 @@ static bool may_follow(const struct peer *peer)
 {
     const struct cluster *cluster = peer->cluster;
     const struct peer_shown_state *state = &peer->shown;
+    if (store_refusal(cluster->node->store, NULL) == ERR_FULL) {
+        return false;
+    }
     for (uint32_t i = 0; i < state->lacking.count; i++) {
         if (!cause_watch_is_overdue(&cluster->cause_watch, state->lacking.entries[i].actor)) {
             return false;

@@ -185,6 +185,19 @@ START_TEST(jobs_pass_a_backlog_only_if_the_others_have_been_no_majority_for_long
 }
 END_TEST
 
+START_TEST(an_event_that_is_lost_with_its_writer_does_not_close_the_gate_for_ever)
+{
+    uint64_t head = receive(1000);
+    hold(3, NEIGHBOUR, head);
+    world.is_down[NEIGHBOUR] = true;
+    hold(4, NEIGHBOUR, head);
+    pass_ms(3000);
+    ck_assert(!is_held(NEIGHBOUR, head + 1));
+    pass_ms(8000);
+    ck_assert(is_held(NEIGHBOUR, head + 1));
+}
+END_TEST
+
 START_TEST(a_node_is_far_behind_while_it_lacks_what_a_majority_has_held_for_long)
 {
     hold(NEIGHBOUR, NEIGHBOUR, 1000);
@@ -230,6 +243,8 @@ int main(void)
                    a_node_is_far_behind_while_it_lacks_what_a_majority_has_held_for_long);
     tcase_add_test(test_case,
                    jobs_pass_a_backlog_only_if_the_others_have_been_no_majority_for_long);
+    tcase_add_test(test_case,
+                   an_event_that_is_lost_with_its_writer_does_not_close_the_gate_for_ever);
     tcase_add_test(test_case, a_node_that_always_lacks_only_the_newest_events_is_not_far_behind);
     suite_add_tcase(suite, test_case);
     return check_main(suite);

@@ -183,6 +183,12 @@ static void assert_same_refuse(const struct peer_refuse *a, const struct peer_re
     assert_same_text(a->text, b->text);
 }
 
+static void assert_same_shown(const struct peer_shown *a, const struct peer_shown *b)
+{
+    ck_assert_int_eq(a->asks, b->asks);
+    assert_same_text(a->vectors, b->vectors);
+}
+
 static void assert_same_of_series(const struct peer_message *a, const struct peer_message *b)
 {
     if (a->kind == PEER_VOTING) {
@@ -257,8 +263,7 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         assert_same_policies(&a->policies, &b->policies);
         return;
     case PEER_SHOWN:
-        ck_assert_int_eq(a->shown.asks, b->shown.asks);
-        assert_same_text(a->shown.vectors, b->shown.vectors);
+        assert_same_shown(&a->shown, &b->shown);
         return;
     case PEER_CAUSES:
     case PEER_REMOVALS:
