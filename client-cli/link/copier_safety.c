@@ -15,9 +15,11 @@ enum {
     DENSE_COPIES = 2 * LINK_BATCH_COPIES_MAX, // more than the batch that is read again
 };
 
+// A batch that counts as dense must stay so, or the copier would split a produce that fits.
 uint64_t copier_safe_point_events(const struct copier *copier)
 {
-    return copier->safety.dense_copies > 0 ? 1 : SPARSE_EVENTS;
+    bool has_dense_batch = copier->safety.are_dense && copier->batch.count > 0;
+    return copier->safety.dense_copies > 0 || has_dense_batch ? 1 : SPARSE_EVENTS;
 }
 
 void copier_safety_note_subscribed(struct copier *copier)

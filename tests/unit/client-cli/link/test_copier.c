@@ -275,6 +275,31 @@ START_TEST(a_produce_is_split_only_with_dense_safe_points_and_these_end_again)
 }
 END_TEST
 
+// With sparse points, the copier would take several produces for one that it must split.
+START_TEST(safe_points_stay_dense_after_a_cut_while_copies_are_kept)
+{
+    struct world world = {.has_long_produces = true, .produced = {PRODUCE_EVENTS, 0}};
+    struct process *process = &world.processes[0];
+    struct copier *copier = &process->copier;
+    random_init(&world.random, 1);
+    world_start(&world, process);
+    run_until_collect(&world);
+    collect_events(&world, 1, false);
+    run_until_collect(&world); // a position tells that an event has matched
+    copier->safety = (struct copier_safety){.are_dense = true}; // the last dense copy is stored
+    ck_assert_int_eq(copier_on_source_lost(copier, "@1.1"), 0);
+    copier_fail(copier, 1, "the line is cut", world.now);
+    run_until_collect(&world);
+    ck_assert_uint_eq(copier->batch.count, 1);
+    ck_assert(process->is_dense);
+    collect_events(&world, PRODUCE_EVENTS - 1, true);
+    expect_stored(&world, PRODUCE_EVENTS, "@4.1");
+    ck_assert_int_eq(copier->step, COPIER_CONNECT);
+    ck_assert_uint_gt(copier_safe_point_events(copier), 1);
+    copier_deinit(copier);
+}
+END_TEST
+
 START_TEST(a_line_that_keeps_failing_gets_dense_safe_points)
 {
     struct world world = {.has_long_produces = true, .produced = {PRODUCE_EVENTS, 0}};
@@ -487,6 +512,7 @@ int main(void)
     suite_add(suite, a_link_names_a_misfit_without_storing_a_part_of_its_produce);
     suite_add(suite, a_heartbeat_inside_a_produce_neither_passes_nor_drops_its_copies);
     suite_add(suite, a_produce_is_split_only_with_dense_safe_points_and_these_end_again);
+    suite_add(suite, safe_points_stay_dense_after_a_cut_while_copies_are_kept);
     suite_add(suite, a_line_that_keeps_failing_gets_dense_safe_points);
     suite_add(suite, only_a_failure_that_its_size_may_have_caused_shrinks_the_batch);
     suite_add(suite, a_position_names_the_member_for_which_stable_order_has_long_waited);
