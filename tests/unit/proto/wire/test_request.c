@@ -195,8 +195,21 @@ static size_t required_elements(struct bytes message)
 
 static void missing_elements(decode_function *decoder, struct bytes message)
 {
+    struct request request;
+    struct buffer shorter = {0};
+    size_t elements = message_elements(message);
+    ck_assert_int_eq(request_decode(message, &request, NULL), 0);
+    if (request.kind == REQUEST_SUBSCRIPTIONS && tuning_has_more(&request.subscriptions.tuning)) {
+        // A tuning that announces its rest needs that rest.
+        append_with_element(&shorter, message, elements - 1, (struct bytes){0});
+        ck_assert_int_eq(decoder(buffer_bytes(&shorter)), ERR_INVALID);
+        buffer_clear(&shorter);
+        append_with_element(&shorter, message, elements - 2, (struct bytes){0});
+        message = buffer_bytes(&shorter);
+    }
     size_t optional = message_elements(message) - required_elements(message);
     assert_missing_elements_refused(decoder, message, optional);
+    buffer_deinit(&shorter);
 }
 
 START_TEST(missing_elements_are_refused)
