@@ -79,7 +79,8 @@ uint32_t unpack_retention_tail(struct unpack *unpack, uint32_t more,
     if (more == 1) {
         return 1;
     }
-    retention->lists_after_done = unpack_bool(unpack, "lists keep-after-done");
+    retention->lists_after_done =
+        unpack_bool(unpack, "lists keep-after-done") && retention->lists_done_by;
     return 2;
 }
 
