@@ -14,7 +14,7 @@ from harness.weir_test import event_key, expect, expect_equal, main, test, wait_
 from harness.wire import Closed, Connection, pack
 
 P_HELLO, P_PROOF, P_NOTE, P_REFUSE = 96, 97, 98, 108
-ABILITIES = 1 << 0 | 1 << 1 | 1 << 6 | 1 << 8 | 1 << 17  # reads chunks, LZ4 and formats 2 to 4
+ABILITIES = 0x2FBF7  # those that every member must have
 REFUSED_COUNTER = 9
 
 
