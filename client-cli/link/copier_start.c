@@ -71,10 +71,10 @@ static void refuse_source(struct copier *copier, struct instant now)
 {
     copier_refuse(
         copier, now,
-        "the position at the target belongs to the cluster %s, but the source is %s. Give each "
-        "link a name of its own, and check the addresses. If the source is being restored, just "
-        "wait. Only if it was wiped or replaced for good, " ADVICE_FROM
-        ". If it was restored once more from an old backup, give --from the cursor in `weir link "
+        "the position at the target belongs to the cluster %s, but the source is %s. Each link "
+        "needs a name of its own; check the addresses. During a restore, just "
+        "wait. Only if the source was wiped or replaced for good, " ADVICE_FROM
+        ". After a second restore from an old backup, give --from the cursor in `weir link "
         "list --output json' at the target",
         copier->stored.source, copier->next.source);
 }

@@ -126,8 +126,8 @@ void cluster_check_clock(const struct cluster *cluster, struct alarm_set *set)
     bool is_ahead = 2 * earlier_count > told_count;
     if (is_ahead || 2 * later_count > told_count) {
         alarm_raise(set, ALARM_CLOCK_SKEW, 0,
-                    "the clock is more than a minute %s %s: timestamps are wrong, and events may "
-                    "expire late. Compare the clocks of the machines, and correct the wrong one",
+                    "the clock is more than a minute %s %s: timestamps are wrong, and timers and "
+                    "expiry may be late. Compare the machines' clocks, and correct the wrong one",
                     is_ahead ? "ahead of" : "behind",
                     told_count == 1 ? "that of the only linked member"
                                     : "those of most linked members");

@@ -66,9 +66,9 @@ def wait_for_keeper(node):
         wait_until(lambda: data(node, "/clock") == ["new"], "a round of the keeper")
 
 
-def work(node, name, *options):
+def work(node, name, *options, seconds=20):
     arguments = ("--subscription", name, "--stop-when-empty", "--on-gone", "fail", *options)
-    return node.weir("consume", "--output", "raw", *arguments).lines
+    return node.weir("consume", "--output", "raw", *arguments, seconds=seconds).lines
 
 
 # --- Finished jobs -------------------------------------------------------------------------------
@@ -272,7 +272,8 @@ def a_coordinator_that_lacks_the_checkpoint_gives_no_notice_of_finished_jobs(fol
         wait_until(late.may_produce, "the node to accept events", 30)
         late.produce("/jobs/a", "new")
         expect_equal(show(late, "mail").get("gone"), None)
-        expect_equal(work(late, "mail"), ["new"])
+        # The node holds the policy back for 32 s, because only unreachable members' events wait.
+        expect_equal(work(late, "mail", seconds=60), ["new"])
 
 
 @test
