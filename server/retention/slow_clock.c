@@ -6,6 +6,9 @@
 // right or not. The other keepers leave these events alone. Each step forward is added to the
 // misdating's shift, and a step that makes up for the lag closes it. So do members that agree with
 // the clock and do not doubt their own. Without either it stays open, and only its alarm ends.
+//
+// A quiet member may have the same wrong clock, and no event of its own that shows it. If it has
+// started behind the events of another member, it joins the doubt instead of confirming the clock.
 
 #include <inttypes.h>
 
@@ -122,9 +125,12 @@ void slow_clock_take_event(struct retention *retention, struct event_id id, stru
 {
     struct slow_clock *clock = &retention->slow_clock;
     struct misdating taken;
+    if (!misdating_decode(data, &taken)) {
+        return;
+    }
     // While this node runs, its memory is ahead of its events.
-    if (!misdating_decode(data, &taken) ||
-        (clock->last.wall_ms != 0 && taken.owner == node_actor(retention->service->node))) {
+    if (clock->last.wall_ms != 0 && taken.owner == node_actor(retention->service->node)) {
+        clock->covers_term &= id.actor == taken.owner; // another leader may have closed it
         return;
     }
     uint32_t at = find_or_add(clock, taken.owner, taken.actor, taken.after);
@@ -142,11 +148,11 @@ struct misdatings retention_misdatings(const struct retention *retention)
 
 // --- Steps of the clock --------------------------------------------------------------------------
 
-static void open_misdating(struct retention *retention, uint16_t actor, struct misdating doubt)
+static void open_misdating(struct retention *retention, uint16_t actor, uint64_t after,
+                           struct misdating doubt)
 {
     struct slow_clock *clock = &retention->slow_clock;
-    uint32_t at = find_or_add(clock, node_actor(retention->service->node), actor,
-                              version_vector_get(&clock->earlier, actor));
+    uint32_t at = find_or_add(clock, node_actor(retention->service->node), actor, after);
     clock->misdatings[at].behind_ms = later_ms(clock->misdatings[at].behind_ms, doubt.behind_ms);
     clock->misdatings[at].began_ms = doubt.began_ms;
     clock->misdatings[at].newest_ms = doubt.newest_ms;
@@ -163,6 +169,14 @@ static void describe_lag(const struct misdating *doubt, struct reason *text_out)
                      " %s: new events may get wrong timestamps, but do not expire early. Set this "
                      "machine's clock; if it is right, connect a member, or wait up to a week",
                      lag_ms / (is_days ? DAY_MS : 1000), is_days ? "days" : "seconds");
+}
+
+static void begin_doubt(struct retention *retention, struct misdating doubt)
+{
+    struct reason text;
+    open_misdating(retention, node_actor(retention->service->node), doubt.after, doubt);
+    describe_lag(&doubt, &text);
+    service_log(retention->service, LOG_WARNING, "%s", text.text);
 }
 
 // The clock has gone from `from_ms` to `now_ms`.
@@ -182,17 +196,17 @@ static void step_back(struct retention *retention, uint64_t from_ms, uint64_t no
     }
     uint64_t newest_ms = clock->newest_ms < from_ms ? clock->newest_ms : from_ms;
     if (self != 0 && is_after(newest_ms, now_ms)) {
-        const struct misdating doubt = {
-            .behind_ms = newest_ms - now_ms, .began_ms = now_ms, .newest_ms = newest_ms};
-        struct reason text;
-        open_misdating(retention, self, doubt);
-        describe_lag(&doubt, &text);
-        service_log(retention->service, LOG_WARNING, "%s", text.text);
+        begin_doubt(retention,
+                    (struct misdating){.after = version_vector_get(&clock->earlier, self),
+                                       .behind_ms = newest_ms - now_ms,
+                                       .began_ms = now_ms,
+                                       .newest_ms = newest_ms});
     }
     clock->newest_ms = now_ms;
 }
 
-// The same. Before a start, a step looks like downtime, so a small one counts only if it closes.
+// The same. Before a start, a step looks like idle time or downtime. So a small one counts only if
+// it makes up for the lag, and in the first week of the doubt the real step may still follow.
 static void step_forward(struct retention *retention, uint64_t from_ms, uint64_t now_ms,
                          bool is_start)
 {
@@ -201,11 +215,13 @@ static void step_forward(struct retention *retention, uint64_t from_ms, uint64_t
     uint64_t until_ms = sum_ms(later_ms(from_ms, clock->newest_ms), STEP_MS);
     for (uint32_t i = 0; i < clock->count; i++) {
         struct misdating *each = &clock->misdatings[i];
-        bool closes = !is_after(each->behind_ms, step_ms);
+        bool makes_up = !is_after(each->behind_ms, step_ms);
         if (is_open_at(each, node_actor(retention->service->node)) &&
-            (closes || !is_start || step_ms > DOWNTIME_MS)) {
-            each->behind_ms = closes ? 0 : each->behind_ms - step_ms;
-            each->began_ms = sum_ms(each->began_ms, step_ms);
+            (makes_up || !is_start || step_ms > DOWNTIME_MS)) {
+            if (!is_start || now_ms >= sum_ms(each->began_ms, ALARM_MS)) {
+                each->behind_ms = makes_up ? 0 : each->behind_ms - step_ms;
+                each->began_ms = sum_ms(each->began_ms, step_ms);
+            }
             each->until_ms = later_ms(each->until_ms, until_ms);
             each->shift_ms = sum_ms(each->shift_ms, step_ms);
             each->cap_ms = later_ms(each->cap_ms, now_ms);
@@ -228,17 +244,20 @@ static uint16_t open_series(const struct retention *retention)
     return 0;
 }
 
-// A leader stamps its slots by its own clock, unless a majority contradicts that.
+// A leader stamps its slots by its own clock, unless a majority contradicts that. Each term gets
+// its own misdating, because another leader may have closed that of an earlier term.
 static void cover_series(struct retention *retention, uint64_t now_ms)
 {
-    const struct slow_clock *clock = &retention->slow_clock;
+    struct slow_clock *clock = &retention->slow_clock;
     struct node *node = retention->service->node;
     uint16_t self = node_actor(node);
     const struct misdating *own = clock->is_open ? find_open(clock, self, self) : NULL;
     uint16_t series = own && atomic_load(&node->view.is_leader) ? open_series(retention) : 0;
-    if (series != 0 && !find_open(clock, self, series) &&
+    clock->covers_term = clock->covers_term && series != 0 && find_open(clock, self, series);
+    if (series != 0 && !clock->covers_term &&
         !is_after(retention_majority_time(retention), now_ms)) {
-        open_misdating(retention, series, *own);
+        open_misdating(retention, series, version_vector_get(&clock->earlier, series), *own);
+        clock->covers_term = true;
     }
 }
 
@@ -268,12 +287,58 @@ void slow_clock_look(struct retention *retention, struct clock_reading own)
     if (is_after(own.wall_ms, expected_ms)) {
         clock->before_jump = (struct clock_reading){clock->is_open ? 0 : expected_ms, own.at};
         step_forward(retention, expected_ms, own.wall_ms, false);
+        if (!is_after(clock->suspicion.newest_ms, own.wall_ms)) {
+            clock->suspicion.behind_ms = 0;
+        }
         clock->newest_ms = has_stored ? own.wall_ms : clock->newest_ms;
     }
     clock->last = own;
 }
 
 // --- Members -------------------------------------------------------------------------------------
+
+static void suspect_clock(struct retention *retention, uint64_t now_ms)
+{
+    struct slow_clock *clock = &retention->slow_clock;
+    struct node *node = retention->service->node;
+    for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        if (member.is_self || member.is_series || member.state == MEMBER_GONE) {
+            continue;
+        }
+        uint64_t head_ms = store_head_timestamp(node->store, member.actor);
+        if (is_after(head_ms, now_ms) && head_ms > clock->suspicion.newest_ms) {
+            clock->suspicion =
+                (struct misdating){.actor = member.actor,
+                                   .after = version_vector_get(&clock->earlier, node_actor(node)),
+                                   .behind_ms = head_ms - now_ms,
+                                   .began_ms = now_ms,
+                                   .newest_ms = head_ms};
+        }
+    }
+}
+
+// The suspicion becomes a doubt if a member doubts the same time. It ends if the clock that stamped
+// the event is still later than this one, as that clock may be ahead.
+static void review_suspicion(struct retention *retention)
+{
+    struct slow_clock *clock = &retention->slow_clock;
+    struct replica_link links[LINKS_MAX];
+    uint32_t count = replica_links(retention->replica, links);
+    for (uint32_t i = 0; i < count && clock->suspicion.behind_ms != 0; i++) {
+        uint16_t actor = links[i].actor;
+        uint64_t member_ms = keeper_clock_of_member(retention, links[i].id);
+        if (is_after(member_ms, clock->last.wall_ms)) {
+            if (actor == clock->suspicion.actor) {
+                clock->suspicion.behind_ms = 0;
+            }
+        } else if (!is_after(clock->last.wall_ms, member_ms) && find_open(clock, actor, actor)) {
+            begin_doubt(retention, clock->suspicion);
+            clock->suspicion.behind_ms = 0;
+        }
+    }
+}
 
 // A member's misdating may be among its events that this node has not read yet.
 static bool is_confirmed(struct retention *retention)
@@ -306,20 +371,26 @@ static bool is_confirmed(struct retention *retention)
     return has_heard && instant_reached(clock->confirmed_at, clock->last.at);
 }
 
-static bool is_member(const struct retention *retention, uint16_t actor)
+// Whether the owner has stopped stamping the strand, and cannot close the misdating: it is retired,
+// or it is away and this node leads the series with a clock that nothing contradicts.
+static bool is_abandoned(const struct retention *retention, const struct misdating *misdating)
 {
+    bool has_taken_over = misdating->actor != misdating->owner &&
+                          atomic_load(&retention->service->node->view.is_leader) &&
+                          retention->slow_clock.suspicion.behind_ms == 0 &&
+                          retention_majority_time(retention) >= misdating->newest_ms;
     for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
         struct replica_member member;
         replica_member_at(retention->replica, i, &member);
-        if (member.actor == actor) {
-            return member.state != MEMBER_GONE;
+        if (member.actor == misdating->owner) {
+            return member.state == MEMBER_GONE || (has_taken_over && !member.is_connected);
         }
     }
-    return false;
+    return true;
 }
 
-// Closes this node's misdatings if members confirm its clock. A retired owner cannot close its own,
-// so its events count from now.
+// Closes this node's misdatings if members confirm its clock. The events of an abandoned misdating
+// count from now, and later ones from their timestamps.
 static void close_by_members(struct retention *retention)
 {
     struct slow_clock *clock = &retention->slow_clock;
@@ -329,7 +400,7 @@ static void close_by_members(struct retention *retention)
     for (uint32_t i = 0; i < clock->count; i++) {
         struct misdating *each = &clock->misdatings[i];
         if (each->behind_ms == 0 || (each->owner == self && !is_right) ||
-            (each->owner != self && (clock->is_open || is_member(retention, each->owner)))) {
+            (each->owner != self && (clock->is_open || !is_abandoned(retention, each)))) {
             continue;
         }
         if (each->owner != self) {
@@ -402,6 +473,9 @@ void slow_clock_start(struct retention *retention)
     } else if (is_after(now_ms, from_ms)) {
         step_forward(retention, from_ms, now_ms, true);
     }
+    if (self != 0 && !clock->is_open) {
+        suspect_clock(retention, now_ms);
+    }
     clock->last = (struct clock_reading){now_ms, service_now(service)};
 }
 
@@ -414,6 +488,7 @@ void slow_clock_turn(struct retention *retention)
     bool is_due = instant_reached(clock->next_review, service->now);
     if (is_due && clock->last.wall_ms != 0) {
         clock->next_review = instant_add(service->now, duration_ms(REVIEW_MS));
+        review_suspicion(retention);
         close_by_members(retention);
         // Without memory it stays older, and a misdating covers more events.
         (void)!version_vector_copy(&clock->earlier, store_port_vector(service->port));

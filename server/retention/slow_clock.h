@@ -24,8 +24,13 @@ struct slow_clock {
         enum { MISDATING_STORED, MISDATING_CHANGED, MISDATING_WRITING } state;
     } sources[MISDATINGS_MAX];
     uint32_t count;
-    bool has_news; // the table has changed since it was last reviewed
-    bool is_open;  // a misdating of this node is
+    bool has_news;    // the table has changed since it was last reviewed
+    bool is_open;     // a misdating of this node is
+    bool covers_term; // this node leads, and has opened a misdating of the series since it began to
+
+    // At the start, the clock was behind the newest event of the member `actor`. Either clock may
+    // be wrong, so this is not in the table. `behind_ms` is 0 if there is no suspicion.
+    struct misdating suspicion;
 
     struct clock_reading last;        // at the last look
     struct clock_reading before_jump; // the course that the clock left with its last step forward

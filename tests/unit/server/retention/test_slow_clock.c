@@ -78,6 +78,18 @@ static void restart_node(unsigned index, int64_t off_ms, int64_t step_ms)
     cluster_pass_ms(&cluster, 12000);
 }
 
+static void restart_all_in_the_past(unsigned nodes)
+{
+    for (unsigned i = 0; i < nodes; i++) {
+        cluster_node_close(&cluster, i);
+        cluster.nodes[i].clock_ahead_ms -= 2 * WEEK_MS;
+    }
+    for (unsigned i = 0; i < nodes; i++) {
+        keeper_node_open(i);
+    }
+    cluster_pass_ms(&cluster, 60000);
+}
+
 static void set_clock(unsigned index, int64_t step_ms)
 {
     cluster.nodes[index].clock_ahead_ms += step_ms;
@@ -125,6 +137,38 @@ START_TEST(a_clock_that_only_looks_right_is_still_doubted)
     }
     set_clock(0, _i == 0 ? 2 * WEEK_MS : 4 * DAY_MS);
     check_sales_last(0, TTL_IN_FOLDER, WEEK_MS);
+    keeper_cluster_close();
+}
+END_TEST
+
+// The clock is only an hour behind the newest event. It is set later, also during a restart.
+START_TEST(a_restart_after_an_idle_time_does_not_end_the_doubt)
+{
+    open_shop(1, TTL_IN_FOLDER);
+    restart_node(0, 2 * WEEK_MS - HOUR_MS, -2 * WEEK_MS);
+    produce_sale(0, TTL_IN_FOLDER);
+    pass_time(HOUR_MS);
+    restart_node(0, 0, 0);
+    if (_i == 0) {
+        set_clock(0, 2 * WEEK_MS);
+    } else {
+        restart_node(0, 0, 2 * WEEK_MS);
+    }
+    check_sales_last(0, TTL_IN_FOLDER, WEEK_MS);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(nightly_stops_do_not_keep_a_sale_for_ever)
+{
+    open_shop(1, TTL_IN_FOLDER);
+    restart_node(0, 0, -HOUR_MS);
+    produce_sale(0, TTL_IN_FOLDER);
+    for (unsigned i = 0; i < 15; i++) {
+        restart_node(0, DAY_MS, 0);
+    }
+    pass_time(0);
+    ck_assert_uint_eq(count_of(0, "/sales/1"), 0);
     keeper_cluster_close();
 }
 END_TEST
@@ -191,20 +235,51 @@ START_TEST(members_that_all_start_in_the_past_do_not_confirm_each_other)
     open_shop(3, TTL_NUMBERED);
     produce_with_ttl(0, TTL_NUMBERED, 1);
     cluster_pass_ms(&cluster, 3000);
-    for (unsigned i = 0; i < 3; i++) {
-        cluster_node_close(&cluster, i);
-        cluster.nodes[i].clock_ahead_ms -= 2 * WEEK_MS;
-    }
-    for (unsigned i = 0; i < 3; i++) {
-        keeper_node_open(i);
-    }
-    cluster_pass_ms(&cluster, 60000);
+    restart_all_in_the_past(3);
     produce_sale(0, TTL_NUMBERED);
     for (unsigned i = 0; i < 3; i++) {
         ck_assert(is_behind(i));
         set_clock(i, 2 * WEEK_MS);
     }
     check_sales_last(1, TTL_NUMBERED, WEEK_MS);
+    keeper_cluster_close();
+}
+END_TEST
+
+// The member's own events are all older than the wrong time. Either node makes the sale.
+START_TEST(a_quiet_member_with_the_same_wrong_clock_does_not_confirm_it)
+{
+    open_shop(2, TTL_IN_FOLDER);
+    pass_time(3 * WEEK_MS);
+    produce_to(0, "/other", 1, 1);
+    cluster_pass_ms(&cluster, 2000);
+    restart_all_in_the_past(2);
+    produce_sale(_i, TTL_IN_FOLDER);
+    set_clock(0, 2 * WEEK_MS);
+    set_clock(1, 2 * WEEK_MS);
+    check_sales_last(0, TTL_IN_FOLDER, WEEK_MS);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_leader_that_stays_down_keeps_no_numbered_event_for_ever)
+{
+    open_shop(3, TTL_NUMBERED);
+    produce_with_ttl(0, TTL_NUMBERED, 1);
+    cluster_pass_ms(&cluster, 3000);
+    restart_all_in_the_past(3);
+    produce_sale(0, TTL_NUMBERED);
+    unsigned leader = 0;
+    while (!atomic_load(&cluster.nodes[leader].node->view.is_leader)) {
+        ck_assert_uint_lt(++leader, 3);
+    }
+    unsigned other = (leader + 1) % 3;
+    cluster_node_close(&cluster, leader);
+    set_clock(other, 2 * WEEK_MS);
+    set_clock((leader + 2) % 3, 2 * WEEK_MS);
+    pass_time(0);
+    produce_with_ttl(other, TTL_NUMBERED, 1000);
+    check_sales_last(other, TTL_NUMBERED, WEEK_MS);
     keeper_cluster_close();
 }
 END_TEST
@@ -279,10 +354,14 @@ int main(void)
     suite_add_loop(suite, the_sales_of_a_single_node_last_their_week_after_the_clock_is_set, 0,
                    2 * KINDS_COUNT);
     suite_add_loop(suite, a_clock_that_only_looks_right_is_still_doubted, 0, 2);
+    suite_add_loop(suite, a_restart_after_an_idle_time_does_not_end_the_doubt, 0, 2);
+    suite_add(suite, nightly_stops_do_not_keep_a_sale_for_ever);
     suite_add_loop(suite, the_removal_of_a_later_event_spares_a_misdated_one, 0, 2);
     suite_add_loop(suite, a_member_does_not_remove_the_sales_early, 0, 4);
     suite_add(suite, the_sales_of_a_retired_member_count_from_its_retirement);
     suite_add(suite, members_that_all_start_in_the_past_do_not_confirm_each_other);
+    suite_add_loop(suite, a_quiet_member_with_the_same_wrong_clock_does_not_confirm_it, 0, 2);
+    suite_add(suite, a_leader_that_stays_down_keeps_no_numbered_event_for_ever);
     suite_add_loop(suite, a_clock_that_was_far_ahead_keeps_neither_events_nor_the_alarm, 0, 2);
     suite_add(suite, a_step_back_is_noticed_unless_it_undoes_a_step_forward);
     suite_add(suite, more_wrong_boots_than_the_table_holds_lose_no_sale);
