@@ -411,13 +411,19 @@ static int tell_held(struct native *native)
     return err ? err : output_commit(&native->output);
 }
 
+static bool may_write(const struct session *session)
+{
+    const struct rights *rights = session_rights(session);
+    return !session_denial(session) && (!rights || rights->produce.count > 0);
+}
+
 // After a refusal the client sends the whole request, whose answer has any better reason.
 static int take_resume(struct native *native, const struct piece_message *piece, struct instant now)
 {
     struct resumed_request *resumed = &native->resumed;
     resumed->key.message = piece->hash;
     resumed->key.length = piece->length;
-    bool is_kept = native->pieces && !native->no_place && !session_denial(native->session) &&
+    bool is_kept = native->pieces && !native->no_place && may_write(native->session) &&
                    native->output.bytes < OUTPUT_BATCH_BYTES &&
                    piece_table_resume(native->pieces, &resumed->key, now, &resumed->offset) == 0;
     resumed->id = is_kept ? piece->id : 0;

@@ -100,7 +100,6 @@ int piece_table_resume(struct piece_table *table, const struct piece_key *key, s
     struct partial_request *request = find_request(table, key);
     request = request ? request : add_request(table, key, now);
     if (request) {
-        request->used_at = now;
         *held_out = (uint32_t)request->message.length;
     }
     pthread_mutex_unlock(&table->lock);

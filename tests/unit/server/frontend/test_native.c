@@ -2,6 +2,8 @@
 
 #include "proto/base/limits.h"
 #include "proto/model/slice.h"
+#include "proto/wire/piece.h"
+#include "server/frontend/piece_table.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/given_access.h"
 #include "tests/unit/server/native_fixture.h"
@@ -479,6 +481,45 @@ START_TEST(the_token_in_hello_counts)
 }
 END_TEST
 
+// The token may read in the first run, and produce in the second.
+START_TEST(only_a_writer_gets_room_for_pieces)
+{
+    static const uint8_t bytes[TOKEN_LENGTH] = {1, 2, 3};
+    struct given_token token = {0};
+    *(_i == 0 ? &token.rights.read : &token.rights.produce) =
+        (struct rights_list){{rights_entry(bytes_of_text("/a"))}, 1};
+    ck_assert_int_eq(sha256(bytes_of(bytes, sizeof bytes), token.hash), 0);
+    begin(NULL);
+    give_access(fixture.node, true, false, &token, 1);
+    node_settle(&fixture);
+    struct native_settings settings = {piece_table_new(100)};
+    const struct frontend_config config = {
+        .service = fixture.service, .settings = &settings, .owner = &client};
+    client.frontend->ops->close(client.frontend);
+    ck_assert_int_eq(FRONTEND_NATIVE.open(&config, &client.frontend), 0);
+    struct request hello = {.kind = REQUEST_HELLO, .id = 1};
+    hello.hello = (struct request_hello){
+        .version_min = 1, .version_max = 1, .token = bytes_of(bytes, sizeof bytes)};
+    native_request(&client, &hello);
+    native_expect(&client, REPLY_HELLO, 1);
+
+    struct buffer frame = {0};
+    ck_assert_int_eq(piece_encode(&(struct piece_message){PIECE_RESUME, 2, .length = 100}, &frame),
+                     0);
+    native_feed(&client, buffer_bytes(&frame));
+    uint32_t held;
+    const struct piece_key other = {.length = 1};
+    ck_assert_int_eq(piece_table_resume(settings.pieces, &other, fixture.now, &held),
+                     _i == 0 ? 0 : ERR_BUSY);
+    if (_i == 0) {
+        native_expect(&client, REPLY_ERROR, 2);
+    }
+    buffer_deinit(&frame);
+    end();
+    piece_table_free(settings.pieces);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("server/native");
@@ -496,6 +537,7 @@ int main(void)
     suite_add(suite, a_node_that_knows_no_tokens_yet_sends_clients_to_others);
     suite_add(suite, who_may_do_nothing_does_not_learn_what_there_is);
     suite_add(suite, the_token_in_hello_counts);
+    suite_add_loop(suite, only_a_writer_gets_room_for_pieces, 0, 2);
     suite_add(suite, who_may_do_nothing_is_told_and_sent_away);
     suite_add(suite, a_client_that_loses_its_access_still_gets_answers);
     return check_main(suite);

@@ -52,6 +52,7 @@ START_TEST(only_an_idle_request_gives_way)
     struct buffer whole = {0};
     ck_assert_int_eq(resume(table, FIRST, 0), 0); // alone, it may exceed the table
     ck_assert_int_eq(add(table, 0, "ab", &whole), 0);
+    ck_assert_int_eq(resume(table, FIRST, PIECE_TABLE_IDLE_MS), 2); // only new bytes renew it
     ck_assert_int_eq(resume(table, second, PIECE_TABLE_IDLE_MS), NO_ROOM);
     ck_assert_int_eq(resume(table, second, PIECE_TABLE_IDLE_MS + 1), 0);
     ck_assert_int_eq(add(table, 2, "c", &whole), ERR_NOT_FOUND);
