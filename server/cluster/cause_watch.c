@@ -15,6 +15,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 enum { TICK_MS = 100, PATIENCE_MS_MAX = 32000 };
 
@@ -122,7 +123,7 @@ static void count_tick(struct strand_gap *gap, const struct situation *situation
     }
     gap->waited_ms += TICK_MS;
     if ((situation->is_line_busy || is_on_far_line(gap)) && gap->transit_ms < PATIENCE_MS_MAX) {
-        gap->transit_ms += gap->needed_ms + TICK_MS;
+        gap->transit_ms += MAX(gap->needed_ms, 0) + TICK_MS;
         gap->needed_ms = 0;
     } else if (situation->is_needed) {
         gap->needed_ms += TICK_MS;
@@ -179,7 +180,7 @@ static void note_space_changes(struct cause_watch *watch)
     {
         struct strand_gap *gap = container_of(link, struct strand_gap, link);
         gap->is_given_up = false;
-        gap->waited_ms = gap->needed_ms = gap->unneeded_ms = 0;
+        gap->waited_ms = gap->needed_ms = gap->unneeded_ms = -TICK_MS; // a tick may be due at once
     }
 }
 
