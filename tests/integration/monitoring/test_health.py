@@ -284,7 +284,8 @@ def the_console_shows_the_alarms_of_others_and_what_fails(folder):
         browser.wait_for(".health", "reaches 1 of 3 voters")
         expect_equal(browser.texts(".alarms code").count("disk_full"), 0, "stale alarms")
         browser.click("nav a", "Subscriptions")
-        browser.wait_for("td .badge", "away")
+        # Only if this node was the coordinator does it know that there was no worker.
+        wait_until(lambda: browser.texts("td .badge") in (["away"], ["unknown"]), "the state", 30)
         wait_until(lambda: browser.texts("td")[2:3] == ["\u2013"], "the lag is unknown", 30)
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
