@@ -126,6 +126,11 @@ class Browser:
         for kind in ("mousePressed", "mouseReleased"):
             self.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **place)
 
+    def show_view(self, title):
+        """The former view stays on the page until the new one has loaded."""
+        self.click("nav a", title)
+        self.wait_for("nav [aria-current]", title)
+
     def fill(self, selector, text):
         self.click(selector)
         self.evaluate("document.activeElement.select()")

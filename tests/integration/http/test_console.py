@@ -52,7 +52,7 @@ def visit_empty_views(browser):
 
 
 def visit_events(browser, node):
-    browser.click("nav a", "Events")
+    browser.show_view("Events")
     browser.wait_for(".badge", "Live")
     parent = post(node, "/events/pages/%3Ci%3E?attr=%3Cu%3E=%3Cs%3E", MARKUP.encode()).json()["id"]
     browser.click(".row", MARKUP)
@@ -94,7 +94,7 @@ def visit_namespaces(browser, node):
     fill_namespaces(node, [*(f"/users/1/{n}" for n in range(1200)), "/users/10", "/users/.2"])
     post(node, "/events/accounts/7?expect=none", b"opened")
     administer(node, "retention", "set", "/accounts/[0-9]", "--age", "7d", "--yes")
-    browser.click("nav a", "Namespaces")
+    browser.show_view("Namespaces")
     browser.click(".folder", "/accounts/")
     browser.wait_for(".tree tr:has(a.leaf)", "7 d")
     cells = browser.texts(".tree tr:has(a.leaf) td")
@@ -111,7 +111,7 @@ def visit_subscriptions(browser, node):
     fail = ("sh", "-c", "echo '<b>no carrier</b>' >&2; exit 3")
     options = ("-n", "/orders/**", "--attempts", "1", "--stop-when-empty")
     node.weir("exec", "--subscription", "mail", *options, "--", *fail)
-    browser.click("nav a", "Subscriptions")
+    browser.show_view("Subscriptions")
     browser.wait_for("td .bad", "1")
     browser.click("td a", "mail")
     browser.wait_for(".parked", "<b>no carrier</b>")
@@ -140,7 +140,7 @@ def visit_subscriptions(browser, node):
 
 
 def visit_cluster(browser, cluster):
-    browser.click("nav a", "Cluster")
+    browser.show_view("Cluster")
     wait_until(lambda: len(browser.texts(".link.linked")) == 2, "two links")
     cluster.proxy.part([1, 2], [3])
     browser.wait_for(".member.lost", "3")
@@ -156,15 +156,14 @@ def visit_overview(browser, node):
         values = browser.texts(".legend span:first-child strong")
         return len(values) == 4 and not {"–", "0", "0 B"} & set(values)
 
-    browser.click("nav a", "Overview")
+    browser.show_view("Overview")
     wait_until(are_all_charts_live, "values in all charts", 20)
 
 
 def visit_on_a_phone(browser, *titles):
     browser.resize(360, 720)
     for title in titles:
-        browser.click("nav a", title)
-        browser.wait_for("nav [aria-current]", title)
+        browser.show_view(title)
         browser.wait_for(".row, td, .chart")
         expect_equal(browser.evaluate("document.documentElement.scrollWidth"), 360, title)
 
@@ -178,7 +177,7 @@ def enter_a_token(browser, node, url):
     browser.fill("[name=token]", token)
     browser.press("Enter")
     browser.wait_for(".empty", "You need a token that may read the metrics")
-    browser.click("nav a", "Events")
+    browser.show_view("Events")
     browser.wait_for(".row")
     expect_equal(set(browser.texts(".row .namespace")), {"/orders/1", "/orders/2"}, "namespaces")
     node.stop()
@@ -354,12 +353,12 @@ def watch_links(browser, server, folder):
     odd = {**position, "stuck": MARKUP, "into": {"toString": 1}}
     server.produce("/.links/odd", json.dumps(odd))
     server.produce("/.links/bad", "null")
-    browser.click("nav a", "Links")
+    browser.show_view("Links")
     browser.wait_for("td", "/sales/**")
     expect_equal(browser.texts("td a"), ["bad", "odd", "site", "link.shop"], "links")
     expect_equal(browser.texts("td .badge"), ["invalid", "stuck", "ok", "stuck"], "states")
     expect_equal(browser.texts("main :is(img, b)"), [], "elements from a reason")
-    browser.click("nav a", "Overview")
+    browser.show_view("Overview")
     browser.wait_for(".health", "link.bad.in, link.odd.in")
     browser.click(".followers a", "link.odd.in")
     browser.wait_for("h1", "Links")
@@ -372,7 +371,7 @@ def manage_tokens(browser, server):
 
     token = administer(server, "access", "add", "root", "--admin", "-q")
     admin = {"Authorization": f"Bearer {token}"}
-    browser.click("nav a", "Tokens")
+    browser.show_view("Tokens")
     browser.click(".empty button", "Enter a token")
     enter(browser, "token", token)
     browser.click("#add-token")
@@ -409,7 +408,7 @@ def manage_policies(browser, server):
     limits = ("--age", "36h1ms", "--bytes", "1234567", "--done-by", "mail", "--keep", "90m")
     administer(server, "retention", "set", "/jobs", *limits, "--keep-after-done", "2d", "--yes")
     before = ask(server, "GET", "/retention").json()
-    browser.click("nav a", "Namespaces")
+    browser.show_view("Namespaces")
     browser.wait_for(".tree")  # it moves the policies down
     browser.click("[aria-label='Edit /jobs']")
     browser.fill("[name=events]", "5000")

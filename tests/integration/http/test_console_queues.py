@@ -182,7 +182,7 @@ def filter_by_any_of(browser):
 
 
 def create_with_any_of(browser):
-    browser.click("nav a", "Subscriptions")
+    browser.show_view("Subscriptions")
     browser.click("#create")
     browser.fill("[name=subscription]", "mail")
     browser.click("summary")
@@ -216,11 +216,11 @@ def pause_and_limit(browser, server):
     browser.wait_for(".title", "at most 5/1m")
     expect_equal(stored(), (True, "5/1m"), "the subscription")
     expect_plain_and_narrow(browser)
-    browser.click("nav a", "Overview")
+    browser.show_view("Overview")
     browser.wait_for(".followers .badge", "paused")
     browser.wait_for(".health", "Paused: mail")
     browser.resize(360, 720)
-    browser.click("nav a", "Subscriptions")
+    browser.show_view("Subscriptions")
     browser.click("td a:has(.badge)", "paused")
     browser.click("#limit")
     enter(browser, "rate", " ")
@@ -302,7 +302,7 @@ def a_subscription_has_the_same_state_and_reason_in_every_view(folder):
         visit(browser, server, "overview")
         browser.wait_for(".followers .badge", "failing")
         browser.wait_for(".followers .described", MARKUP)
-        browser.click("nav a", "Subscriptions")
+        browser.show_view("Subscriptions")
         browser.wait_for("td .badge", "failing")
         browser.click("td a", "mail")
         browser.wait_for(".title .badge", "failing")
