@@ -27,7 +27,6 @@ enum {
     STUCK_UNSEEN_MS = 10000, // if another member may be sending them, unseen by this node
     STUCK_MS_MAX = 32000,    // if their writer says that it is
     TRAILING_MS = 5000,
-    FORWARD_HOLD_MS = 5000, // if consumers have no other coordinator to move to
     ALARM_MS = 10000,
 };
 
@@ -506,9 +505,10 @@ void backlog_watch_deinit(struct backlog_watch *watch)
     version_vector_deinit(&watch->trailing_sample);
 }
 
+// The notes of indirect members are unknown, so these count as healthy.
 static bool are_others_a_majority(const struct look *look)
 {
-    uint32_t count = 0;
+    uint32_t count = replica_indirect_members(look->facts->replica).count;
     for (uint32_t i = 0; i < look->count; i++) {
         count += look->links[i].held && !look->links[i].lags;
     }
@@ -529,7 +529,6 @@ void backlog_watch_turn(struct backlog_watch *watch, const struct backlog_facts 
     watch->links_count = look.count;
     watch->half = look.half;
     watch->can_be_spared = are_others_a_majority(&look);
-    watch->spared_at = watch->can_be_spared ? watch->now : watch->spared_at;
 
     bool is_look_due = instant_reached(watch->look_at, watch->now);
     watch_sending(watch, &look);
@@ -633,14 +632,6 @@ bool backlog_watch_should_step_back(const struct backlog_watch *watch)
 {
     return watch->can_be_spared && (backlog_watch_is_fetching_long(watch) ||
                                     (watch->has_returned && !watch->has_been_level));
-}
-
-// A member that restarts must not open the gate, because those jobs would wait for a whole backlog.
-bool backlog_watch_holds_jobs(const struct backlog_watch *watch)
-{
-    return !has_passed(watch, watch->spared_at, FORWARD_HOLD_MS) ||
-           !(is_delayed(watch, &watch->sending, FORWARD_HOLD_MS) ||
-             is_delayed(watch, &watch->spreading, FORWARD_HOLD_MS));
 }
 
 void backlog_watch_raise_alarm(const struct backlog_watch *watch, struct alarm_set *set)

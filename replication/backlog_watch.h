@@ -69,7 +69,6 @@ struct backlog_watch {
     // The linked members that do not lag are a majority. Otherwise this node stays ready and goes
     // on coordinating, because no other node would do better.
     bool can_be_spared;
-    struct instant spared_at; // when that was last true
 };
 
 void backlog_watch_init(struct backlog_watch *watch, uint32_t cluster_timeout_ms);
@@ -110,8 +109,5 @@ bool backlog_watch_is_fetching_long(const struct backlog_watch *watch);
 
 // Whether clients should use other nodes: it has a backlog to fetch, and a majority has none.
 bool backlog_watch_should_step_back(const struct backlog_watch *watch);
-
-// Whether jobs for consumers at other nodes should wait until a majority holds their causes.
-bool backlog_watch_holds_jobs(const struct backlog_watch *watch);
 
 void backlog_watch_raise_alarm(const struct backlog_watch *watch, struct alarm_set *set);

@@ -114,6 +114,7 @@ void fitness_step(struct replica *replica)
     }
     flags |= log->to_send == BACKLOG_LASTING ? NOTE_SENDS_LATE : 0;
     flags |= log->is_far_behind ? NOTE_FAR_BEHIND : 0;
+    flags |= replica_fetches_slowly(replica) ? NOTE_FETCHES_SLOWLY : 0;
     flags |= unconfirmed_has_spared_events(replica) ? NOTE_SPARES_EVENTS : 0;
     if (flags != state->note_flags) {
         state->note_flags = flags;

@@ -2,6 +2,7 @@ replication_sources = files(
   'admitting.c',
   'array.c',
   'backlog_watch.c',
+  'chunk_checks.c',
   'counters.c',
   'fitness.c',
   'forking.c',

@@ -477,6 +477,7 @@ static int take_event(struct replica *replica, const struct replica_event *event
         return 0;
     case REPLICA_TRANSIT:
         on_chunks_heard(replica, event->transit);
+        sources_in_transit(replica, event->transit);
         return 0;
     case REPLICA_COMMITTED:
         return on_committed(replica, &event->committed);

@@ -512,6 +512,9 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
 // Whether this node is fetching a backlog over a slow line, which delays other strands too.
 bool replica_fetches_slowly(const struct replica *replica);
 
+// Whether it or a linked member is. Requests for events, and their relays, may share that line.
+bool replica_sees_slow_line(const struct replica *replica);
+
 // How far events of that actor are taken from others, as some never come; UINT64_MAX: all.
 uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor);
 

@@ -166,6 +166,7 @@ struct sources_state {
     uint32_t count;
     uint32_t capacity;
     uint32_t pending_count;
+    uint32_t bulk_count;
     uint32_t behind_count;
     struct instant check_at;   // the next look at those that are behind
     struct instant aged_at;    // the last look at what the links hold
@@ -414,6 +415,9 @@ void sources_committed(struct replica *replica, const struct replica_committed *
 bool sources_uses(const struct replica *replica, link_id link); // some strand is pulled over it
 const struct source *sources_of(const struct replica *replica, uint16_t actor); // NULL: none
 void sources_link_down(struct replica *replica, link_id link); // still in replica->links
+// Up to where this node takes more of the strand now, also of its own.
+uint64_t sources_open_up_to(const struct replica *replica, uint16_t actor);
+void sources_in_transit(struct replica *replica, link_id link);
 void sources_applied(struct replica *replica, const struct replica_applied *applied);
 void sources_lost(struct replica *replica, struct link *link, const struct peer_lost *lost);
 

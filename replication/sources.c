@@ -12,15 +12,14 @@
 // A member fetches what it lacks from the fastest member that holds it. Otherwise it would hold
 // back all events of a neighbour that gets a backlog sooner, for as long as that backlog lasts. So
 // it tries a link that has held more for a while, unless that link is known to be no faster. It
-// then stays with that neighbour while both wait for the next frame from afar.
+// then stays with that neighbour while both wait for the next frame from afar. Each change of a
+// slow source repeats the chunks in flight, so only the lowest actor among the neighbours tries far
+// links.
 //
 // A new pull makes the sender begin again, and a large produce comes in one frame, which a slow
 // disk needs long to read. So the patience doubles while one pull after the other brings nothing.
-//
-// What comes is taken only from a link that was asked, and only as far as strand_limits.h says.
 
 #include <assert.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -47,8 +46,7 @@ enum {
     PATIENCE_MS_MAX = 32000,
 };
 
-// Up to where this node takes more of the strand now, also of its own.
-static uint64_t open_up_to(const struct replica *replica, uint16_t actor)
+uint64_t sources_open_up_to(const struct replica *replica, uint16_t actor)
 {
     if (joining_gives_way(replica)) {
         return 0;
@@ -113,8 +111,17 @@ static void set_behind(struct replica *replica, struct source *source, bool is_b
         source->stalls = 0;
         source->late = (struct late_period){0};
         source->left_rate = 0;
+        replica->sources.bulk_count -= source->is_bulk;
         source->is_bulk = false;
         replica->sources.behind_count--;
+    }
+}
+
+static void set_bulk(struct replica *replica, struct source *source)
+{
+    if (!source->is_bulk && source->behind_since.ns != INSTANT_NEVER.ns) {
+        source->is_bulk = true;
+        replica->sources.bulk_count++;
     }
 }
 
@@ -303,19 +310,52 @@ static bool is_clearly_faster(uint64_t rate, uint64_t other)
     return rate / 2 > MAX(other, RATE_MIN);
 }
 
+// Returns the highest counter of the strand that any member has held for a while.
+static uint64_t highest_due(const struct replica *replica, uint16_t actor)
+{
+    uint64_t highest = 0;
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        highest = MAX(highest, version_vector_get(&replica->links[i].pace.due, actor));
+    }
+    return highest;
+}
+
+// A writer's notes wait behind its frames, but it holds all that any other member reports.
+static bool is_link_late(const struct replica *replica, const struct link *link, uint16_t actor,
+                         uint64_t held)
+{
+    return link->actor == actor ? highest_due(replica, actor) > held
+                                : link_pace_is_ahead(&link->pace, actor, held);
+}
+
+// Whether the member is fetching the strand's backlog too, so it is not near the writer.
+static bool is_fetching(const struct replica *replica, const struct link *link, uint16_t actor)
+{
+    return link->actor != actor &&
+           highest_due(replica, actor) > version_vector_get(&link->held, actor);
+}
+
+// Whether the member fetches the same backlog, and can be trusted to find the fastest way for it.
+static bool may_follow(const struct replica *replica, const struct link *link, uint16_t actor)
+{
+    return link->actor < replica->actor && (link->note_flags & NOTE_FETCHES_SLOWLY) &&
+           is_fetching(replica, link, actor);
+}
+
 // Returns a link that is ahead, and may be faster. Among equals it is the one that is least ahead,
 // which most likely fetches the same backlog.
 static struct link *find_faster(struct replica *replica, const struct source *source,
                                 const struct link *current, uint64_t held)
 {
     const uint16_t actor = source->actor;
-    const bool is_late = link_pace_is_ahead(&current->pace, actor, held);
+    const bool is_late = is_link_late(replica, current, actor, held);
     const int64_t memory_ms = is_late ? LATE_MEMORY_MS : RATE_MEMORY_MS;
     const bool has_brought_any = source->arrived.ns > source->asked.ns; // frames can be large
     const int64_t trial_ms = (has_brought_any ? TRIAL_MS : LEVEL_PATIENCE_MS) + patience_ms(source);
-    const bool is_on_trial =
-        is_late &&
-        !instant_reached(instant_add(source->late.since, duration_ms(trial_ms)), replica->now);
+    const bool stays_near =
+        is_late
+            ? !instant_reached(instant_add(source->late.since, duration_ms(trial_ms)), replica->now)
+            : may_follow(replica, current, actor);
     struct link *best = NULL;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
@@ -323,8 +363,7 @@ static struct link *find_faster(struct replica *replica, const struct source *so
         if (link == current || link->is_extra || !link_pace_is_ahead(&link->pace, actor, held) ||
             !is_clearly_faster(rate, is_late ? current->pace.rate : source->left_rate) ||
             !is_eligible(replica, link, actor, held + 1) ||
-            (is_on_trial &&
-             !link_pace_is_ahead(&current->pace, actor, version_vector_get(&link->held, actor)))) {
+            (stays_near && !is_fetching(replica, link, actor))) {
             continue;
         }
         if (!best || rate > rate_of(replica, best, memory_ms) ||
@@ -342,16 +381,15 @@ static struct link *find_fellow(struct replica *replica, const struct source *so
 {
     const uint16_t actor = source->actor;
     struct link *best = NULL;
-    for (uint32_t i = 0; source->is_bulk && i < replica->links_count; i++) {
+    for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
-        if (link != current && !link->is_extra && link->actor < replica->actor &&
+        if (link != current && !link->is_extra && may_follow(replica, link, actor) &&
             (!best || link->actor < best->actor) && !is_avoided(replica, source, link->id) &&
             !(link->note_flags & NOTE_CANNOT_STORE) &&
             version_vector_get(&link->reaches, current->actor) > 0 &&
             version_vector_get(&link->pulls, actor) == 0 &&
             is_clearly_faster(rate_of(replica, link, RATE_MEMORY_MS), current->pace.rate) &&
-            is_eligible(replica, link, actor, held) &&
-            link_pace_is_ahead(&current->pace, actor, version_vector_get(&link->held, actor))) {
+            is_eligible(replica, link, actor, held)) {
             best = link;
         }
     }
@@ -362,23 +400,28 @@ static struct link *find_fellow(struct replica *replica, const struct source *so
 static bool move_to_faster(struct replica *replica, struct source *source, struct link *current,
                            uint64_t held)
 {
-    bool is_late = link_pace_is_ahead(&current->pace, source->actor, held);
+    bool is_late = is_link_late(replica, current, source->actor, held);
     if (!is_late) {
         source->late = (struct late_period){0};
     } else if (link_pace_measure(&current->pace, &source->late, replica->now)) {
-        source->is_bulk |= current->pace.bytes - source->late.bytes >= BULK_BYTES;
+        if (current->pace.bytes - source->late.bytes >= BULK_BYTES) {
+            set_bulk(replica, source);
+        }
     } else {
         return false;
     }
     struct link *faster = find_faster(replica, source, current, held);
-    if (!faster && is_late) {
-        faster = find_fellow(replica, source, current, held);
+    if (is_late && !(faster && is_fetching(replica, faster, source->actor))) {
+        struct link *fellow = find_fellow(replica, source, current, held);
+        faster = fellow ? fellow : faster;
     }
     if (!faster || IS_PLANTED(PLANTED_SOURCE_NEVER_CHANGES)) {
         return false;
     }
     source->left_rate = is_late ? current->pace.rate : source->left_rate;
-    source->is_bulk |= is_late && current->pace.bytes >= BULK_BYTES;
+    if (is_late && current->pace.bytes >= BULK_BYTES) {
+        set_bulk(replica, source);
+    }
     source->detour_until = instant_add(replica->now, duration_ms(AVOIDED_MS));
     source_pull(replica, source, faster, held);
     return true;
@@ -390,8 +433,12 @@ static bool awaits_slow_line(const struct replica *replica, const struct source 
                              const struct link *current, uint64_t held)
 {
     bool is_higher = current->actor > replica->actor;
-    return source->is_bulk && version_vector_get(&current->held, source->actor) <= held &&
-           !(current->note_flags & NOTE_CANNOT_STORE) &&
+    bool is_busy = current->note_flags & NOTE_FETCHES_SLOWLY;
+    if (version_vector_get(&current->held, source->actor) > held) { // the pull may be on its way
+        return replica_sees_slow_line(replica) &&
+               !is_stalled(replica, source, current, LEVEL_PATIENCE_MS);
+    }
+    return (source->is_bulk || is_busy) && !(current->note_flags & NOTE_CANNOT_STORE) &&
            !(is_higher && version_vector_get(&current->pulls, source->actor) > 0) &&
            !is_stalled(replica, source, current, is_higher ? CIRCLE_MS : LEVEL_PATIENCE_MS);
 }
@@ -408,12 +455,28 @@ static bool should_return_to(const struct replica *replica, const struct source 
 
 bool replica_fetches_slowly(const struct replica *replica)
 {
-    for (uint32_t i = 0; i < replica->sources.count; i++) {
-        if (replica->sources.entries[i].is_bulk) {
+    return replica->sources.bulk_count > 0;
+}
+
+bool replica_sees_slow_line(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        if (replica->links[i].note_flags & NOTE_FETCHES_SLOWLY) {
             return true;
         }
     }
-    return false;
+    return replica_fetches_slowly(replica);
+}
+
+// One frame can take seconds.
+void sources_in_transit(struct replica *replica, link_id link)
+{
+    for (uint32_t i = 0; replica->sources.behind_count > 0 && i < replica->sources.count; i++) {
+        struct source *source = &replica->sources.entries[i];
+        if (source->link == link && source->late.since.ns != 0) {
+            set_bulk(replica, source);
+        }
+    }
 }
 
 // --- Deciding ----------------------------------------------------------------------------------
@@ -437,7 +500,7 @@ static void source_consider(struct replica *replica, struct source *source)
 {
     uint64_t held = version_vector_get(&replica->held, source->actor);
     source->claimed = claimed_now(replica, source->actor);
-    bool is_open = held < open_up_to(replica, source->actor);
+    bool is_open = held < sources_open_up_to(replica, source->actor);
     set_behind(replica, source, source->claimed > held && is_open);
     bool is_pushed = source->actor == replica->series.open && replica->series.is_pushed;
     if ((!is_open && !IS_PLANTED(PLANTED_PULLS_ON)) || is_pushed) {
@@ -495,7 +558,7 @@ void sources_claimed(struct replica *replica, uint16_t actor, uint64_t counter)
     if (counter > source->claimed) {
         source->claimed = counter;
     }
-    if (counter > held && held < open_up_to(replica, actor)) {
+    if (counter > held && held < sources_open_up_to(replica, actor)) {
         set_behind(replica, source, true);
     }
     if (source->link == 0 || bypassed_link(replica, source)) {
@@ -614,7 +677,7 @@ void sources_lost(struct replica *replica, struct link *link, const struct peer_
     struct source *source = source_find(&replica->sources, lost->actor);
     uint64_t held = version_vector_get(&replica->held, lost->actor);
     if (!source || source->link != link->id || !link_speaks_for(link, lost->actor) ||
-        lost->last <= held || lost->last > open_up_to(replica, lost->actor) ||
+        lost->last <= held || lost->last > sources_open_up_to(replica, lost->actor) ||
         !counters_believe(replica, link, lost->actor, lost->last, false) ||
         version_vector_set(&link->lost, lost->actor, lost->first)) {
         return; // what follows does not fit, and is pulled again
@@ -686,74 +749,6 @@ struct instant sources_deadline(const struct replica *replica)
                            state->has_detours ? state->detours_at : INSTANT_NEVER);
 }
 
-// --- What may be taken, and sent on ------------------------------------------------------------
-
-static enum replica_verdict refuse_counter(struct replica *replica, struct link *link,
-                                           uint16_t actor, enum peer_refusal *refusal_out,
-                                           struct reason *reason)
-{
-    *refusal_out = REFUSAL_COUNTER;
-    (void)reason_set(reason, ERR_DENIED,
-                     "chunks of actor %u have impossible counters; see counter_from_nowhere in "
-                     "docs/alarms.md",
-                     actor);
-    link->is_ended = true; // the driver ends it, which is reported
-    replica->is_unfinished = true;
-    return VERDICT_REFUSE;
-}
-
-enum replica_verdict replica_may_apply(struct replica *replica, link_id id, uint16_t actor,
-                                       uint64_t first, uint64_t last,
-                                       enum peer_refusal *refusal_out, struct reason *reason)
-{
-    struct link *link = link_find(replica, id);
-    if (!link || !link_speaks_for(link, actor)) {
-        return VERDICT_DROP;
-    }
-    bool was_asked = version_vector_get(&link->asked, actor) > 0;
-    if (!was_asked && !IS_PLANTED(PLANTED_FLOOD)) {
-        return VERDICT_DROP;
-    }
-    if (last > open_up_to(replica, actor)) {
-        return VERDICT_DROP;
-    }
-    if (!counters_believe(replica, link, actor, last, false)) {
-        return refuse_counter(replica, link, actor, refusal_out, reason);
-    }
-    uint64_t held = version_vector_get(&replica->held, actor);
-    // lost by the disk, after it was promised
-    bool is_own = actor == replica->actor || forking_was_ours(replica, actor);
-    if (!is_own && first > held && promises_forbid(replica, actor, first)) {
-        *refusal_out = REFUSAL_PROTOCOL;
-        (void)reason_set(reason, ERR_DENIED,
-                         "actor %u sent chunks from %" PRIu64
-                         " on, which it had promised never to issue",
-                         actor, first);
-        alarm_raise(&replica->alarms, ALARM_PROMISE_BROKEN, actor,
-                    "actor %u sent events at %" PRIu64
-                    ", but had promised to issue none up to %" PRIu64
-                    ". They are refused; check whether its data directory was restored or cloned, "
-                    "and use `weir cluster rescue`",
-                    actor, first, promises_counted(replica, actor));
-        return VERDICT_REFUSE;
-    }
-    return VERDICT_APPLY;
-}
-
-uint64_t replica_send_limit(const struct replica *replica, uint16_t actor)
-{
-    uint64_t limit = strand_limit(replica, actor, LIMIT_FENCED | LIMIT_FORKED | LIMIT_GIVEN_UP);
-    uint64_t recorded = unconfirmed_send_limit(replica, actor);
-    return recorded < limit ? recorded : limit;
-}
-
-struct hash128 replica_seal_hash(const struct replica *replica, uint16_t actor, uint64_t counter)
-{
-    const struct member *member = membership_of_actor(&replica->members, actor);
-    bool is_seal = member && member->is_sealed && member->seal == counter;
-    return is_seal ? member->seal_hash : (struct hash128){{0}};
-}
-
 // --- What is always true -----------------------------------------------------------------------
 
 void strand_limits_check(const struct replica *replica)
@@ -777,6 +772,6 @@ void strand_limits_check(const struct replica *replica)
         const struct source *source = &replica->sources.entries[i];
         uint64_t held = version_vector_get(&replica->held, source->actor);
         assert(source->link == 0 || source->is_pending ||
-               held <= open_up_to(replica, source->actor));
+               held <= sources_open_up_to(replica, source->actor));
     }
 }

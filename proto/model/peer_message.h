@@ -106,10 +106,11 @@ enum peer_note_flag {
     NOTE_STABLE_WANTED = 1 << 1, // someone at or behind the sender reads in stable order
     NOTE_BEHIND = 1 << 2,        // the sender's fitness; see replication/fitness.h
     NOTE_CANNOT_STORE = 1 << 3,
-    NOTE_SPARES_EVENTS = 1 << 4, // removals do not take the sender's unconfirmed events yet
-    NOTE_LAGS = 1 << 5,          // it is slow to take new events, so produces need not wait for it
-    NOTE_SENDS_LATE = 1 << 6,    // its new events wait behind a lasting backlog
-    NOTE_FAR_BEHIND = 1 << 7,    // it has lacked the events of a majority for seconds
+    NOTE_SPARES_EVENTS = 1 << 4,  // removals do not take the sender's unconfirmed events yet
+    NOTE_LAGS = 1 << 5,           // it is slow to take new events, so produces need not wait for it
+    NOTE_SENDS_LATE = 1 << 6,     // its new events wait behind a lasting backlog
+    NOTE_FAR_BEHIND = 1 << 7,     // it has lacked the events of a majority for seconds
+    NOTE_FETCHES_SLOWLY = 1 << 8, // a backlog is coming to it over a slow line
 };
 
 struct peer_note {

@@ -99,21 +99,23 @@ static void skip_causes(struct strand_gap *gap, uint64_t last)
     service_append(service_of(gap->watch), &gap->append, APPEND_OF_CAUSE_WATCH);
 }
 
-// Whether the strand's writer is behind a member that is fetching a backlog.
-static bool is_on_far_line(const struct strand_gap *gap)
+static bool is_reachable(const struct replica *replica, uint16_t actor)
 {
-    const struct replica *replica = gap->watch->cluster->replica;
     const struct indirect_members indirect = replica_indirect_members(replica);
-    bool is_indirect = gap->head.actor >= SERIES_ACTOR_MIN
-                           ? indirect.count > 0
-                           : indirect_members_has(&indirect, gap->head.actor);
     struct replica_link links[LINKS_MAX];
-    for (uint32_t i = is_indirect ? replica_links(replica, links) : 0; i > 0; i--) {
-        if (links[i - 1].lags && !links[i - 1].is_full) {
+    for (uint32_t i = replica_links(replica, links); i > 0; i--) {
+        if (links[i - 1].actor == actor) {
             return true;
         }
     }
-    return false;
+    return actor >= SERIES_ACTOR_MIN || indirect_members_has(&indirect, actor);
+}
+
+// Whether the strand, or the request for it, may be waiting behind another member's backlog.
+static bool is_on_far_line(const struct strand_gap *gap)
+{
+    const struct replica *replica = gap->watch->cluster->replica;
+    return replica_sees_slow_line(replica) && is_reachable(replica, gap->head.actor);
 }
 
 static void count_tick(struct strand_gap *gap, const struct situation *situation)
@@ -184,25 +186,12 @@ static void note_space_changes(struct cause_watch *watch)
     }
 }
 
-static bool is_linked(const struct replica_link *links, uint32_t count, uint16_t actor)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (links[i].actor == actor) {
-            return true;
-        }
-    }
-    return false;
-}
-
 // Finds the strands whose first held-back event has waited since the last tick. Returns whether
 // there is one. Without memory, they seem to wait for less.
 static bool find_waiting_strands(struct cause_watch *watch, struct situation *situation)
 {
     const struct store_port *port = service_of(watch)->port;
     const struct version_vector *stored = store_port_vector(port);
-    struct replica_link links[LINKS_MAX];
-    uint32_t links_count = replica_links(watch->cluster->replica, links);
-    const struct indirect_members indirect = replica_indirect_members(watch->cluster->replica);
     bool has_waited = false;
     for (uint32_t i = 0; i < stored->count; i++) {
         uint16_t actor = stored->entries[i].actor;
@@ -210,9 +199,8 @@ static bool find_waiting_strands(struct cause_watch *watch, struct situation *si
         uint64_t first = shown < stored->entries[i].counter ? shown + 1 : 0;
         if (first != 0 && first == version_vector_get(&watch->waiting, actor)) {
             has_waited = true;
-            situation->is_needed |=
-                actor >= SERIES_ACTOR_MIN || actor == node_actor(watch->cluster->node) ||
-                is_linked(links, links_count, actor) || indirect_members_has(&indirect, actor);
+            situation->is_needed |= actor == node_actor(watch->cluster->node) ||
+                                    is_reachable(watch->cluster->replica, actor);
         }
         (void)!version_vector_set(&watch->waiting, actor, first);
     }

@@ -55,23 +55,27 @@ struct router_backlog cluster_backlog_for_router(const struct cluster *cluster)
 // --- Jobs --------------------------------------------------------------------------------------
 
 // A job need not wait for the acknowledgement of this node's own event, once that is on its way to
-// a majority.
-static bool is_held_or_sent(const struct cluster *cluster, struct event_id id)
+// a majority, and precedes the job on its link.
+static bool is_held_or_sent(const struct peer *receiver, struct event_id id)
 {
+    const struct cluster *cluster = receiver->cluster;
     if (backlog_watch_is_held(&cluster->backlog_watch, id)) {
         return true;
+    }
+    if (id.actor != node_actor(cluster->node) || peer_sent_up_to(receiver, id.actor) < id.counter) {
+        return false;
     }
     uint32_t count = 0;
     LIST_FOR_EACH(&cluster->peers, link)
     {
-        count += id.actor == node_actor(cluster->node) &&
-                 peer_sent_up_to(container_of(link, struct peer, link), id.actor) >= id.counter;
+        count += peer_sent_up_to(container_of(link, struct peer, link), id.actor) >= id.counter;
     }
-    return count >= MAX(cluster->backlog_watch.half, 1);
+    return count >= cluster->backlog_watch.half;
 }
 
-static bool can_others_show(const struct cluster *cluster, struct event_id job)
+static bool can_others_show(const struct peer *receiver, struct event_id job)
 {
+    const struct cluster *cluster = receiver->cluster;
     const struct version_vector *causes =
         job.actor == node_actor(cluster->node)
             ? store_port_served(cluster->service->port)
@@ -81,11 +85,11 @@ static bool can_others_show(const struct cluster *cluster, struct event_id job)
         // The job is visible here, so this node has given up any cause beyond its visible events.
         uint64_t shown = version_vector_get(store_port_shown(cluster->service->port), cause.actor);
         const struct event_id id = {MIN(MIN(cause.counter, job.counter), shown), cause.actor};
-        if (id.actor != job.actor && !is_held_or_sent(cluster, id)) {
+        if (id.actor != job.actor && !is_held_or_sent(receiver, id)) {
             return false;
         }
     }
-    return is_held_or_sent(cluster, job);
+    return is_held_or_sent(receiver, job);
 }
 
 // The consumer's node waits until it shows the job, and so do all readers of its later produces.
@@ -93,7 +97,7 @@ static bool lets_job_pass(void *context, struct event_id job)
 {
     struct peer *peer = context;
     struct cluster *cluster = peer->cluster;
-    if (backlog_watch_holds_jobs(&cluster->backlog_watch) && !can_others_show(cluster, job)) {
+    if (!can_others_show(peer, job)) {
         return false;
     }
     struct version_entry entry = {.counter = job.counter, .actor = job.actor};

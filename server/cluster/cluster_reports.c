@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "proto/base/code_probe.h"
 #include "server/cluster/cluster_state.h"
 
 // --- The end -----------------------------------------------------------------------------------
@@ -70,8 +71,45 @@ static void forget_retired(struct cluster *cluster)
     }
 }
 
+// Members without a report may hold anything.
+static bool may_majority_hold(const struct cluster *cluster, struct event_id id)
+{
+    struct replica_link links[LINKS_MAX];
+    uint32_t members = MIN(atomic_load(&cluster->node->view.members), LINKS_FULL_MESH);
+    uint32_t lacking = 1;
+    for (uint32_t i = replica_links(cluster->replica, links); i > 0; i--) {
+        lacking += links[i - 1].held && !version_vector_covers(links[i - 1].held, id);
+    }
+    return 2 * lacking < members;
+}
+
+// In a backlog, a coordinator forwards a job only when a majority holds it and its causes. So a
+// node that has stored the events of every majority has the jobs of its last run too. The other
+// reported events are that backlog, and produces must not wait for it. Without memory, the next
+// turn tries again.
+static void stop_awaiting_backlog(struct cluster *cluster)
+{
+    __attribute__((cleanup(version_vector_deinit))) struct version_vector awaited = {0};
+    if (!atomic_load(&cluster->node->causes.has_relayed) ||
+        !(cluster->causes.has_met_slow_message || replica_sees_slow_line(cluster->replica)) ||
+        missing_causes_copy(cluster->service, CAUSE_REPORTED, &awaited) || awaited.count == 0) {
+        return;
+    }
+    const struct version_vector *stored = store_port_vector(cluster->service->port);
+    for (uint32_t i = 0; i < awaited.count; i++) {
+        const uint16_t actor = awaited.entries[i].actor;
+        const struct event_id next = {version_vector_get(stored, actor) + 1, actor};
+        if (version_vector_covers(&awaited, next) && may_majority_hold(cluster, next)) {
+            return;
+        }
+    }
+    CODE_PROBE(true, "after a crash, produces stop waiting for a backlog");
+    missing_causes_forget_reported_jobs(cluster->service);
+}
+
 bool cluster_publish_reports(struct cluster *cluster)
 {
+    stop_awaiting_backlog(cluster);
     if (cluster->has_new_reports) {
         forget_retired(cluster);
         update_end(cluster);
@@ -122,7 +160,7 @@ int cluster_note_forwarded(struct cluster *cluster, uint16_t actor,
 
 // A crash loses the list of the jobs and Redis writes that this node had relayed without holding
 // them, so the first produces wait for all that may be among them. Unless every member has said
-// which jobs it has forwarded, that is any reported event, even a whole backlog.
+// which jobs it has forwarded, that is any reported event, until it proves to be a backlog.
 void cluster_await_relayed(struct cluster *cluster)
 {
     struct cluster_causes *causes = &cluster->causes;

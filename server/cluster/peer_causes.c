@@ -205,6 +205,7 @@ bool peer_has_impossible_job(struct peer *peer, const struct reply *reply)
 void peer_note_slow_message(struct peer *peer)
 {
     struct cluster *cluster = peer->cluster;
+    cluster->causes.has_met_slow_message = true;
     cause_watch_note_transit(&cluster->cause_watch);
     for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
         struct replica_member member;

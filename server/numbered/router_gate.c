@@ -69,8 +69,8 @@ void router_gate_take_sample(struct router *router)
 }
 
 // A majority has got the sample's events with the causes that this node showed when it sent them,
-// which can be more than the sample. So those must be held too. Returns as
-// backlog_watch_find_unheld.
+// which can be more than the sample. So those must be held too. They have lower counters, and a
+// later event could bring a backlog of this node along. Returns as backlog_watch_find_unheld.
 static uint16_t find_unheld(struct router *router, struct gate_sample *sample,
                             const struct backlog_watch *watch)
 {
@@ -79,8 +79,10 @@ static uint16_t find_unheld(struct router *router, struct gate_sample *sample,
         return unheld;
     }
     const struct version_vector *shown = store_port_served(router->service->port);
+    const uint64_t highest = version_vector_highest(&sample->causes);
     for (uint32_t i = 0; i < shown->count; i++) {
-        const struct event_id id = {shown->entries[i].counter, shown->entries[i].actor};
+        const struct event_id id = {MIN(shown->entries[i].counter, highest),
+                                    shown->entries[i].actor};
         if (id.actor != node_actor(router->service->node) && !backlog_watch_is_held(watch, id)) {
             unheld = id.actor;
             if (version_vector_raise(&sample->causes, id.actor, id.counter)) {

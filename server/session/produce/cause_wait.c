@@ -12,7 +12,7 @@
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 
-enum { REPORTS_POLL_MS = 250 }; // a member that holds a last id may leave
+enum { REPORTS_POLL_MS = 250 }; // a last id's holder may leave, or reports prove a backlog
 
 struct cause_wait {
     struct waiter waiter;
@@ -78,6 +78,12 @@ static bool is_on_its_way(const struct service *service, struct event_id id)
            store_refusal(service->node->store, NULL) == 0;
 }
 
+static bool is_awaited(struct service *service, enum cause_source source, struct event_id id)
+{
+    return !version_vector_covers(store_port_shown(service->port), id) &&
+           (source != CAUSE_REPORTED || missing_causes_is_reported(service, id.actor));
+}
+
 // Drops the causes that have arrived or are skipped now, and adds the others to the waiter.
 // Fails as cause_wait_advance does.
 static int await_source(struct queued_produce *queued, enum cause_source source)
@@ -85,6 +91,7 @@ static int await_source(struct queued_produce *queued, enum cause_source source)
     struct service *service = queued->session->service;
     struct waiter *waiter = &queued->causes->waiter;
     struct version_vector *missing = &queued->causes->missing[source];
+    const struct instant poll_at = instant_add(service->now, duration_ms(REPORTS_POLL_MS));
     for (uint32_t i = missing->count; i > 0; i--) {
         const struct version_entry entry = missing->entries[i - 1];
         const struct event_id id = {.counter = entry.counter, .actor = entry.actor};
@@ -94,13 +101,12 @@ static int await_source(struct queued_produce *queued, enum cause_source source)
             if (instant_reached(end, service->now)) {
                 return ERR_TIMEOUT;
             }
-            end = instant_earlier(end, instant_add(service->now, duration_ms(REPORTS_POLL_MS)));
-            waiter->deadline = instant_earlier(waiter->deadline, end);
+            waiter->deadline = instant_earlier(waiter->deadline, instant_earlier(end, poll_at));
             continue;
         }
-        struct instant until = version_vector_covers(store_port_shown(service->port), id)
-                                   ? service->now
-                                   : missing_causes_await(service, source, id, queued->arrived);
+        struct instant until = is_awaited(service, source, id)
+                                   ? missing_causes_await(service, source, id, queued->arrived)
+                                   : service->now;
         if (until.ns == INSTANT_NEVER.ns) {
             return ERR_FULL;
         }
@@ -108,6 +114,7 @@ static int await_source(struct queued_produce *queued, enum cause_source source)
             int err = version_vector_set(missing, id.actor, 0);
             assert(err == 0);
         } else {
+            until = source == CAUSE_REPORTED ? instant_earlier(until, poll_at) : until;
             waiter->deadline = instant_earlier(waiter->deadline, until);
         }
     }

@@ -8,6 +8,7 @@
 #include <assert.h>
 
 #include "proto/base/code_probe.h"
+#include "proto/model/numbered.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "storage/causal/relayed_events.h"
@@ -212,6 +213,25 @@ void missing_causes_note_relayed(struct service *service, struct event_id id)
 void missing_causes_note_reported(struct service *service, struct event_id id)
 {
     note_event(service, CAUSE_REPORTED, id);
+}
+
+void missing_causes_forget_reported_jobs(struct service *service)
+{
+    struct missing_causes *causes = &service->node->causes;
+    pthread_mutex_lock(&causes->lock);
+    while (causes->reported.count > 0 && causes->reported.entries[0].actor < SERIES_ACTOR_MIN) {
+        forget_noted(causes, CAUSE_REPORTED, causes->reported.entries[0].actor);
+    }
+    pthread_mutex_unlock(&causes->lock);
+}
+
+bool missing_causes_is_reported(struct service *service, uint16_t actor)
+{
+    struct missing_causes *causes = &service->node->causes;
+    pthread_mutex_lock(&causes->lock);
+    bool is_reported = version_vector_get(&causes->reported, actor) > 0;
+    pthread_mutex_unlock(&causes->lock);
+    return is_reported;
 }
 
 // An event that one loop has seen in the store precedes the later appends of all loops.

@@ -60,6 +60,12 @@ void missing_causes_note_relayed(struct service *service, struct event_id id);
 // The same for CAUSE_REPORTED. Its own deadlines do not shorten the waits for relayed events.
 void missing_causes_note_reported(struct service *service, struct event_id id);
 
+// Stops the waits for reported events, except for those of a series.
+void missing_causes_forget_reported_jobs(struct service *service);
+
+// Whether produces still wait for a reported event of this actor.
+bool missing_causes_is_reported(struct service *service, uint16_t actor);
+
 // Copies the noted events of this source that this node still lacks. ERR_MEMORY.
 int missing_causes_copy(struct service *service, enum cause_source source,
                         struct version_vector *out) MUST_CHECK;

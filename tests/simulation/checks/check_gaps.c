@@ -32,7 +32,8 @@ int64_t gap_bound_ms(enum probe_kind kind, struct hardship hardship)
         return BACKLOG_MS + 2 * MAX(TARGET_MS, hardship.frame_ms);
     }
     if (!probe_kind_needs_leader(kind) || !hardship.has_lost_leader) {
-        return TARGET_MS + (hardship.is_drawn ? hardship.frame_ms : 0);
+        return TARGET_MS + MAX(hardship.is_drawn ? hardship.frame_ms : 0,
+                               hardship.has_lost_job ? SILENT_LINK_MS : 0);
     }
     // A far leader hears of its backlog behind one frame, and its resignation waits behind another.
     return LEADER_TARGET_MS * (hardship.has_cut_leader ? 2 : 1) + 2 * hardship.frame_ms;

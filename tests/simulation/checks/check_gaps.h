@@ -15,6 +15,7 @@ struct hardship {
     bool has_lost_leader; // the leader was not one of them at some time
     bool has_cut_leader;  // it was also cut off or stopped, which is a second fault
     bool has_outsiders;   // so a coordinator may be far or absent
+    bool has_lost_job;    // a member had relayed a job whose writer was then cut off
     bool is_drawn;        // the target holds for the recipes; slower lines may cost a frame more
     int64_t frame_ms;     // for which a message of a far member may wait behind a backlog's frame
 };

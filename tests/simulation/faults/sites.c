@@ -64,13 +64,12 @@ struct course {
     struct probe *probes[SEATS_MAX][PROBES_MEASURED];
     struct probe *imports[SEATS_MAX];
     struct restart restarts[RESTARTS_MAX];
-    bool has_restarted;
-    unsigned unjudged; // seats whose produces may wait for a whole backlog after a crash
     const struct machine *leader;
     unsigned far_leader;         // the seat of the last leader that was not near, as a set
     int64_t leader_lost_ms;      // the last time at which it was not well-connected
     int64_t leader_cut_ms;       // the last time at which that member was cut off or absent
     int64_t outsiders_ms;        // the last time at which any member was not
+    int64_t job_lost_ms;         // the last time at which a cut kept a relayed job's event away
     uint64_t skipped[SEATS_MAX]; // causes, in this life of the machine
     struct gap worst[SEATS_MAX][PROBES_MEASURED]; // by their share of the bound
     unsigned skipping;                            // seats that gave a cause up without an excuse
@@ -226,11 +225,6 @@ static void start_again(struct course *course, const struct layout_restart *plan
     int64_t linked_ms = plan->kind == STOP_POWER_LOSS ? plan->at_ms + DEAD_LINK_MS : 0;
     restart->back_ms = MAX(course->now_ms, linked_ms) + STARTED_MS +
                        (unheard != 0 ? course->world->options.start_wait_ms : 0);
-    // Only the members that have run all the time know which jobs they have forwarded to it.
-    if (plan->kind != STOP_CLEAN && (unheard != 0 || course->has_restarted)) {
-        course->unjudged |= 1u << plan->seat;
-    }
-    course->has_restarted = true;
     course->skipped[plan->seat] = 0;
     machine_start(machine_at(course, plan->seat));
     tell(course, course->machines[plan->seat], "starts");
@@ -430,7 +424,7 @@ static bool have_most_voters(const struct course *course, unsigned seats)
 static unsigned find_judged(const struct course *course)
 {
     const struct layout *layout = &course->layout;
-    unsigned seats = layout->near & ~find_absent(course) & ~course->unjudged;
+    unsigned seats = layout->near & ~find_absent(course);
     for (const struct layout_cut *cut = layout->cuts; cut < layout->cuts + layout->cuts_count;
          cut++) {
         int64_t until_ms = 0;
@@ -476,6 +470,34 @@ static void watch_causes(struct course *course)
     }
 }
 
+static bool is_held_nearby(const struct course *course, struct event_id id)
+{
+    for (unsigned seat = 0; seat < course->layout.seats_count; seat++) {
+        const struct machine *machine = machine_at(course, seat);
+        if (seats_have(course->layout.near, seat) && machine->is_up &&
+            version_vector_covers(&machine->store->published.vector, id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// A job can overtake its event just before the writer is cut off or stops.
+static bool has_lost_job(const struct course *course, unsigned seat)
+{
+    const struct machine *machine = machine_at(course, seat);
+    unsigned gone = find_cut_off(course, seat) | find_absent(course);
+    for (unsigned other = 0; machine->is_up && other < course->layout.seats_count; other++) {
+        uint16_t actor = machine_at(course, other)->identity.actor;
+        uint64_t job = version_vector_get(&machine->service->node->causes.relayed, actor);
+        if (job > 0 && (seats_have(gone, other) || find_cut_off(course, other) != 0) &&
+            !is_held_nearby(course, (struct event_id){job, actor})) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Returns the leader's seat as a set, which is empty if there is no leader.
 static unsigned watch_leader(struct course *course)
 {
@@ -512,6 +534,7 @@ static void note_gap(struct course *course, unsigned seat, enum probe_kind kind,
     int64_t began_ms = gap.ended_ms - gap.ms - POLL_MS;
     hardship.has_lost_leader = course->leader_lost_ms >= began_ms;
     hardship.has_cut_leader = course->leader_cut_ms >= began_ms;
+    hardship.has_lost_job = course->job_lost_ms >= began_ms;
     hardship.has_outsiders = course->outsiders_ms >= began_ms;
     gap.bound_ms = gap_bound_ms(kind, hardship);
     course->gaps->ms[kind] = MAX(course->gaps->ms[kind], gap.ms);
@@ -541,6 +564,9 @@ static void watch_gaps(struct course *course)
     }
     course->outsiders_ms = judged == layout_all(layout) ? course->outsiders_ms : course->now_ms;
     for (unsigned seat = 0; seat < layout->seats_count; seat++) {
+        if (seats_have(layout->near, seat) && has_lost_job(course, seat)) {
+            course->job_lost_ms = course->now_ms;
+        }
         for (enum probe_kind kind = 0; seats_have(layout->near, seat) && kind < PROBES_MEASURED;
              kind++) {
             unsigned seats = probe_kind_needs_leader(kind) ? judged & ~leaderless : judged;
@@ -649,6 +675,7 @@ void sites_run(struct world *world, struct gaps *gaps_out, struct account *accou
                             .gaps = gaps_out,
                             .leader_lost_ms = INT64_MIN,
                             .leader_cut_ms = INT64_MIN,
+                            .job_lost_ms = INT64_MIN,
                             .outsiders_ms = INT64_MIN};
     layout_draw(&world->options, &course.layout);
     unsigned count = world->machines_count;

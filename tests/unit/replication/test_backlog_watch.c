@@ -170,21 +170,6 @@ START_TEST(a_returning_link_closes_the_gate_and_a_strand_that_never_moves_opens_
 }
 END_TEST
 
-START_TEST(jobs_pass_a_backlog_only_if_the_others_have_been_no_majority_for_long)
-{
-    receive(FRAME_BYTES);
-    pass_ms(6000);
-    ck_assert(backlog_watch_holds_jobs(&world.watch));
-    world.is_down[4] = world.lags[5] = true;
-    pass_ms(3000);
-    ck_assert(backlog_watch_holds_jobs(&world.watch));
-    hold(3, NEIGHBOUR, 1); // the backlog moves
-    receive(FRAME_BYTES);
-    pass_ms(2500);
-    ck_assert(!backlog_watch_holds_jobs(&world.watch));
-}
-END_TEST
-
 START_TEST(an_event_that_is_lost_with_its_writer_does_not_close_the_gate_for_ever)
 {
     uint64_t head = receive(1000);
@@ -242,7 +227,6 @@ int main(void)
     tcase_add_test(test_case,
                    a_node_is_far_behind_while_it_lacks_what_a_majority_has_held_for_long);
     tcase_add_test(test_case,
-                   jobs_pass_a_backlog_only_if_the_others_have_been_no_majority_for_long);
     tcase_add_test(test_case,
                    an_event_that_is_lost_with_its_writer_does_not_close_the_gate_for_ever);
     tcase_add_test(test_case, a_node_that_always_lacks_only_the_newest_events_is_not_far_behind);
