@@ -246,7 +246,17 @@ static bool should_make_way(const struct replica *replica, const struct voters *
            series_voters_available(replica, voters, VOTING_DISK_FULL | VOTING_LACKS_ROWS) > 0;
 }
 
-// On the lines of a node with a backlog, every vote waits behind chunks.
+static uint32_t count_indirect_voters(const struct replica *replica, const struct voters *voters)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < voters->count; i++) {
+        count += indirect_members_has(&replica->fitness.indirect, voters->items[i].actor);
+    }
+    return count;
+}
+
+// On the lines of a node with a backlog, every vote waits behind chunks. A successor may reach
+// voters that this node does not.
 bool leading_has_successor(const struct replica *replica)
 {
     const struct series_state *series = &replica->series;
@@ -254,7 +264,9 @@ bool leading_has_successor(const struct replica *replica)
     const uint32_t unwell = VOTING_BACKLOG | VOTING_DISK_FULL | VOTING_DISK_SLOW;
     return log_has_backlog(&series->log) &&
            instant_reached(series->leading.needed_until, replica->now) &&
-           series_voters_available(replica, voters, unwell) >= voters_majority(voters) &&
+           series_voters_available(replica, voters, unwell) +
+                   count_indirect_voters(replica, voters) >=
+               voters_majority(voters) &&
            series_voters_available(replica, voters, unwell | VOTING_LACKS_ROWS) > 0;
 }
 

@@ -335,11 +335,10 @@ static bool is_fetching(const struct replica *replica, const struct link *link, 
            highest_due(replica, actor) > version_vector_get(&link->held, actor);
 }
 
-// Whether the member fetches the same backlog, and can be trusted to find the fastest way for it.
-static bool may_follow(const struct replica *replica, const struct link *link, uint16_t actor)
+// Whether it says so too. Notes that come late only make a member seem to be fetching.
+static bool is_fellow(const struct replica *replica, const struct link *link, uint16_t actor)
 {
-    return link->actor < replica->actor && (link->note_flags & NOTE_FETCHES_SLOWLY) &&
-           is_fetching(replica, link, actor);
+    return (link->note_flags & NOTE_FETCHES_SLOWLY) && is_fetching(replica, link, actor);
 }
 
 // Returns a link that is ahead, and may be faster. Among equals it is the one that is least ahead,
@@ -355,7 +354,7 @@ static struct link *find_faster(struct replica *replica, const struct source *so
     const bool stays_near =
         is_late
             ? !instant_reached(instant_add(source->late.since, duration_ms(trial_ms)), replica->now)
-            : may_follow(replica, current, actor);
+            : is_fellow(replica, current, actor);
     struct link *best = NULL;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
@@ -383,11 +382,13 @@ static struct link *find_fellow(struct replica *replica, const struct source *so
     struct link *best = NULL;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
-        if (link != current && !link->is_extra && may_follow(replica, link, actor) &&
-            (!best || link->actor < best->actor) && !is_avoided(replica, source, link->id) &&
-            !(link->note_flags & NOTE_CANNOT_STORE) &&
+        if (link->actor < replica->actor && version_vector_get(&link->pulls, actor) > 0) {
+            return NULL; // it follows this node, and the fellow might follow it
+        }
+        if (link != current && !link->is_extra && link->actor < replica->actor &&
+            is_fellow(replica, link, actor) && (!best || link->actor < best->actor) &&
+            !is_avoided(replica, source, link->id) && !(link->note_flags & NOTE_CANNOT_STORE) &&
             version_vector_get(&link->reaches, current->actor) > 0 &&
-            version_vector_get(&link->pulls, actor) == 0 &&
             is_clearly_faster(rate_of(replica, link, RATE_MEMORY_MS), current->pace.rate) &&
             is_eligible(replica, link, actor, held)) {
             best = link;
