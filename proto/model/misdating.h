@@ -9,7 +9,7 @@
 
 enum { MISDATING_LENGTH = 61 };
 
-// The first three fields are its key. Times are in ms since 1970.
+// The first three fields are its key, with `began_ms` for a step. Times are in ms since 1970.
 struct misdating {
     uint16_t owner; // the actor whose clock it was
     uint16_t actor; // of the strand: the owner's, or a series that it has led

@@ -3,12 +3,13 @@
 // for its strand, and for the series while it stamps that.
 //
 // While the clock runs steadily, the node's own keeper measures ages correctly by it, whether it is
-// right or not. The other keepers leave these events alone. Each step forward is added to the
-// misdating's shift, and a step that makes up for the lag closes it. So do members that agree with
-// the clock and do not doubt their own. Without either it stays open, and only its alarm ends.
+// right or not. The other keepers leave these events alone, unless they share the doubt. Each step
+// forward is stored as a closed misdating, which shifts the earlier events.
 //
-// A quiet member may have the same wrong clock, and no event of its own that shows it. If it has
-// started behind the events of another member, it joins the doubt instead of confirming the clock.
+// Only evidence closes a doubt: a step that the node has seen, and that makes up for the lag, or a
+// witness whose clock agrees. A gap before a start may be downtime, and a member that is not a
+// witness may have the same wrong clock, so it joins the doubt. A doubt may therefore stay open for
+// good. Its alarm ends, and it delays an event by no more than the longest gap in the event's life.
 
 #include <inttypes.h>
 
@@ -20,7 +21,8 @@
 
 enum {
     STEP_MS = 60000,      // a smaller step or difference is ignored
-    AGREEMENT_MS = 30000, // a member that starts with the same wrong clock says so in this time
+    READING_MS = 5000,    // a reading from before a member's step is replaced in this time
+    AGREEMENT_MS = 30000, // a member that starts has stored its misdatings in this time
     REVIEW_MS = 500,
 };
 
@@ -46,6 +48,22 @@ static bool is_open_at(const struct misdating *misdating, uint16_t owner)
     return misdating->behind_ms != 0 && misdating->owner == owner;
 }
 
+static bool is_testimony(const struct misdating *misdating)
+{
+    return misdating->after == UINT64_MAX;
+}
+
+static bool is_step(const struct misdating *misdating)
+{
+    return misdating->newest_ms == 0 && !is_testimony(misdating);
+}
+
+static bool is_same_kind(const struct misdating *a, const struct misdating *b)
+{
+    return a->owner == b->owner && a->actor == b->actor && is_step(a) == is_step(b) &&
+           is_testimony(a) == is_testimony(b);
+}
+
 // Returns the owner's newest open misdating of the actor's strand, or NULL.
 static const struct misdating *find_open(const struct slow_clock *clock, uint16_t owner,
                                          uint16_t actor)
@@ -65,40 +83,57 @@ static void drop_at(struct slow_clock *clock, uint32_t at)
     memmove(&clock->sources[at], &clock->sources[at + 1], rest * sizeof *clock->sources);
 }
 
-// Joins the oldest two misdatings of one owner and strand, which only makes events expire later.
-// Without such a pair the oldest misdating goes.
+static void widen(struct misdating *kept, const struct misdating *other)
+{
+    kept->until_ms = later_ms(kept->until_ms, other->until_ms);
+    kept->shift_ms = later_ms(kept->shift_ms, other->shift_ms);
+    kept->cap_ms = later_ms(kept->cap_ms, other->cap_ms);
+}
+
+// Drops the oldest closed doubt that corrects nothing. Otherwise it joins the oldest two misdatings
+// of one kind, which only makes events expire later. Without such a pair a testimony goes, or else
+// the oldest misdating.
 static void make_room(struct slow_clock *clock)
 {
+    uint32_t victim = 0;
+    for (uint32_t at = 0; at < clock->count; at++) {
+        const struct misdating *each = &clock->misdatings[at];
+        if (is_testimony(each)) {
+            victim = at;
+        } else if (each->behind_ms == 0 && each->cap_ms == 0 &&
+                   clock->sources[at].state == MISDATING_STORED) {
+            drop_at(clock, at);
+            return;
+        }
+    }
     for (uint32_t at = 1; at < clock->count; at++) {
         const struct misdating *next = &clock->misdatings[at];
         for (struct misdating *kept = clock->misdatings; kept < next; kept++) {
-            if (kept->owner == next->owner && kept->actor == next->actor &&
-                kept->after < next->after && (kept->behind_ms != 0 || next->behind_ms == 0)) {
-                kept->until_ms = later_ms(kept->until_ms, next->until_ms);
-                kept->shift_ms = later_ms(kept->shift_ms, next->shift_ms);
-                kept->cap_ms = later_ms(kept->cap_ms, next->cap_ms);
+            if (is_same_kind(kept, next) && kept->after <= next->after &&
+                (kept->behind_ms != 0 || next->behind_ms == 0)) {
+                widen(kept, next);
                 drop_at(clock, at);
                 return;
             }
         }
     }
-    drop_at(clock, 0);
+    drop_at(clock, victim);
 }
 
-static uint32_t find_or_add(struct slow_clock *clock, uint16_t owner, uint16_t actor,
-                            uint64_t after)
+// A misdating that is added starts as a copy of `key`.
+static uint32_t find_or_add(struct slow_clock *clock, struct misdating key)
 {
     for (uint32_t i = 0; i < clock->count; i++) {
         const struct misdating *each = &clock->misdatings[i];
-        if (each->owner == owner && each->actor == actor && each->after == after) {
+        if (is_same_kind(each, &key) && each->after == key.after &&
+            (!is_step(each) || each->began_ms == key.began_ms)) {
             return i;
         }
     }
     if (clock->count == MISDATINGS_MAX) {
         make_room(clock);
     }
-    clock->misdatings[clock->count] =
-        (struct misdating){.owner = owner, .actor = actor, .after = after};
+    clock->misdatings[clock->count] = key;
     clock->sources[clock->count] = (struct misdating_source){0};
     return clock->count++;
 }
@@ -109,16 +144,30 @@ static void mark_changed(struct slow_clock *clock, uint32_t at)
     clock->has_news = true;
 }
 
+static struct member_clock *find_member(struct slow_clock *clock, uint16_t actor)
+{
+    for (uint32_t i = 0; i < MEMBER_CLOCKS_MAX && actor != 0; i++) {
+        if (clock->members[i].actor == actor) {
+            return &clock->members[i];
+        }
+    }
+    return NULL;
+}
+
 // Two leaders that both doubt their clocks must not wait for each other.
 static void update_holds(struct retention *retention)
 {
     struct slow_clock *clock = &retention->slow_clock;
     uint16_t self = node_actor(retention->service->node);
+    clock->is_open = find_open(clock, self, self) != NULL;
     for (uint32_t i = 0; i < clock->count; i++) {
         struct misdating *each = &clock->misdatings[i];
         each->is_held = each->behind_ms != 0 && !find_open(clock, self, each->actor);
+        if (each->is_held && clock->is_open) {
+            const struct member_clock *owner = find_member(clock, each->owner);
+            each->is_held = !owner || !owner->is_shared;
+        }
     }
-    clock->is_open = find_open(clock, self, self) != NULL;
 }
 
 void slow_clock_take_event(struct retention *retention, struct event_id id, struct bytes data)
@@ -133,7 +182,7 @@ void slow_clock_take_event(struct retention *retention, struct event_id id, stru
         clock->covers_term &= id.actor == taken.owner; // another leader may have closed it
         return;
     }
-    uint32_t at = find_or_add(clock, taken.owner, taken.actor, taken.after);
+    uint32_t at = find_or_add(clock, taken);
     if (event_id_compare(id, clock->sources[at].id) > 0) {
         clock->misdatings[at] = taken;
         clock->sources[at] = (struct misdating_source){.id = id};
@@ -152,12 +201,21 @@ static void open_misdating(struct retention *retention, uint16_t actor, uint64_t
                            struct misdating doubt)
 {
     struct slow_clock *clock = &retention->slow_clock;
-    uint32_t at = find_or_add(clock, node_actor(retention->service->node), actor, after);
+    uint32_t at =
+        find_or_add(clock, (struct misdating){.owner = node_actor(retention->service->node),
+                                              .actor = actor,
+                                              .after = after,
+                                              .newest_ms = doubt.newest_ms});
     clock->misdatings[at].behind_ms = later_ms(clock->misdatings[at].behind_ms, doubt.behind_ms);
     clock->misdatings[at].began_ms = doubt.began_ms;
     clock->misdatings[at].newest_ms = doubt.newest_ms;
     mark_changed(clock, at);
     update_holds(retention);
+}
+
+static bool is_alarming(const struct misdating *doubt, uint64_t now_ms)
+{
+    return now_ms < doubt->newest_ms && now_ms < sum_ms(doubt->began_ms, ALARM_MS);
 }
 
 static void describe_lag(const struct misdating *doubt, struct reason *text_out)
@@ -167,7 +225,7 @@ static void describe_lag(const struct misdating *doubt, struct reason *text_out)
     (void)reason_set(text_out, 0,
                      "the clock is behind this node's newest event, at first by %" PRIu64
                      " %s: new events may get wrong timestamps, but do not expire early. Set this "
-                     "machine's clock; if it is right, connect a member, or wait up to a week",
+                     "machine's clock; if it is right, the alarm ends within a week",
                      lag_ms / (is_days ? DAY_MS : 1000), is_days ? "days" : "seconds");
 }
 
@@ -177,6 +235,16 @@ static void begin_doubt(struct retention *retention, struct misdating doubt)
     open_misdating(retention, node_actor(retention->service->node), doubt.after, doubt);
     describe_lag(&doubt, &text);
     service_log(retention->service, LOG_WARNING, "%s", text.text);
+}
+
+// What this node has learnt about its clock holds only until the next step.
+static void begin_course(struct retention *retention)
+{
+    struct slow_clock *clock = &retention->slow_clock;
+    clock->course_after = version_vector_get(&clock->earlier, node_actor(retention->service->node));
+    clock->is_proven = false;
+    memset(clock->members, 0, sizeof clock->members);
+    update_holds(retention);
 }
 
 // The clock has gone from `from_ms` to `now_ms`.
@@ -205,27 +273,99 @@ static void step_back(struct retention *retention, uint64_t from_ms, uint64_t no
     clock->newest_ms = now_ms;
 }
 
-// The same. Before a start, a step looks like idle time or downtime. So a small one counts only if
-// it makes up for the lag, and in the first week of the doubt the real step may still follow.
+// Several doubts of one strand share the step.
+static void add_step(struct slow_clock *clock, struct misdating step)
+{
+    for (uint32_t i = 0; i < clock->count; i++) {
+        const struct misdating *each = &clock->misdatings[i];
+        if (is_same_kind(each, &step) && each->began_ms == step.began_ms &&
+            each->after < step.after) {
+            step.after = each->after;
+        }
+    }
+    uint32_t at = find_or_add(clock, step);
+    widen(&clock->misdatings[at], &step);
+    mark_changed(clock, at);
+}
+
+// Copies the owner's open misdatings, because a new step may move them in the table.
+static uint32_t copy_open(const struct slow_clock *clock, uint16_t owner,
+                          struct misdating doubts_out[MISDATINGS_MAX])
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < clock->count; i++) {
+        if (is_open_at(&clock->misdatings[i], owner)) {
+            doubts_out[count++] = clock->misdatings[i];
+        }
+    }
+    return count;
+}
+
+// A step that this node has seen adds to the earlier steps of its open doubts.
+static void extend_steps(struct slow_clock *clock, uint16_t self, uint64_t step_ms, uint64_t now_ms)
+{
+    for (uint32_t i = 0; i < clock->count; i++) {
+        struct misdating *step = &clock->misdatings[i];
+        for (uint32_t k = 0; k < clock->count && step->owner == self && is_step(step); k++) {
+            const struct misdating *doubt = &clock->misdatings[k];
+            if (is_open_at(doubt, self) && doubt->actor == step->actor &&
+                doubt->after <= step->after) {
+                step->shift_ms = sum_ms(step->shift_ms, step_ms);
+                step->cap_ms = later_ms(step->cap_ms, now_ms);
+                mark_changed(clock, i);
+                break;
+            }
+        }
+    }
+}
+
+// A step that makes up for the newest lag has set the clock. It also ends the older doubts whose
+// alarm is over, or a node that boots in the past every day would shift their events for ever.
+static void reduce_lags(struct slow_clock *clock, uint16_t self, uint64_t step_ms, uint64_t now_ms)
+{
+    const struct misdating *newest = find_open(clock, self, self);
+    bool is_set = newest && !is_after(newest->behind_ms, step_ms);
+    uint64_t undone_ms = is_set ? newest->behind_ms : step_ms; // the rest was downtime
+    for (uint32_t i = 0; i < clock->count; i++) {
+        struct misdating *each = &clock->misdatings[i];
+        if (is_open_at(each, self)) {
+            each->began_ms = sum_ms(each->began_ms, undone_ms);
+            bool ends =
+                !is_after(each->behind_ms, step_ms) || (is_set && !is_alarming(each, now_ms));
+            each->behind_ms = ends ? 0 : each->behind_ms - step_ms;
+            each->shift_ms = sum_ms(each->shift_ms, step_ms);
+            mark_changed(clock, i);
+        }
+    }
+    clock->is_proven = is_set;
+}
+
+// Like step_back. Before a start, a step looks like idle time or downtime. So a small gap counts
+// only if it makes up for the lag. Gaps do not add up, or nightly stops would keep events for ever:
+// whichever of them has set the clock, the longest is enough.
 static void step_forward(struct retention *retention, uint64_t from_ms, uint64_t now_ms,
                          bool is_start)
 {
     struct slow_clock *clock = &retention->slow_clock;
+    struct misdating doubts[MISDATINGS_MAX];
+    uint16_t self = node_actor(retention->service->node);
+    uint32_t count = copy_open(clock, self, doubts);
     uint64_t step_ms = now_ms - from_ms;
     uint64_t until_ms = sum_ms(later_ms(from_ms, clock->newest_ms), STEP_MS);
-    for (uint32_t i = 0; i < clock->count; i++) {
-        struct misdating *each = &clock->misdatings[i];
-        bool makes_up = !is_after(each->behind_ms, step_ms);
-        if (is_open_at(each, node_actor(retention->service->node)) &&
-            (makes_up || !is_start || step_ms > DOWNTIME_MS)) {
-            if (!is_start || now_ms >= sum_ms(each->began_ms, ALARM_MS)) {
-                each->behind_ms = makes_up ? 0 : each->behind_ms - step_ms;
-                each->began_ms = sum_ms(each->began_ms, step_ms);
-            }
-            each->until_ms = later_ms(each->until_ms, until_ms);
-            each->shift_ms = sum_ms(each->shift_ms, step_ms);
-            each->cap_ms = later_ms(each->cap_ms, now_ms);
-            mark_changed(clock, i);
+    if (!is_start) {
+        extend_steps(clock, self, step_ms, now_ms);
+        reduce_lags(clock, self, step_ms, now_ms);
+    }
+    for (const struct misdating *doubt = doubts; doubt < doubts + count; doubt++) {
+        if (!is_start || !is_after(doubt->behind_ms, step_ms) || step_ms > DOWNTIME_MS) {
+            uint64_t seen_ms = is_start ? doubt->shift_ms : 0;
+            add_step(clock, (struct misdating){.owner = self,
+                                               .actor = doubt->actor,
+                                               .after = doubt->after,
+                                               .began_ms = now_ms,
+                                               .until_ms = later_ms(doubt->until_ms, until_ms),
+                                               .shift_ms = sum_ms(seen_ms, step_ms),
+                                               .cap_ms = now_ms});
         }
     }
     update_holds(retention);
@@ -281,15 +421,14 @@ void slow_clock_look(struct retention *retention, struct clock_reading own)
             clock->newest_ms = own.wall_ms;
         }
         clock->before_jump.wall_ms = 0;
+        begin_course(retention);
         step_back(retention, expected_ms, own.wall_ms);
     }
     cover_series(retention, own.wall_ms);
     if (is_after(own.wall_ms, expected_ms)) {
         clock->before_jump = (struct clock_reading){clock->is_open ? 0 : expected_ms, own.at};
+        begin_course(retention);
         step_forward(retention, expected_ms, own.wall_ms, false);
-        if (!is_after(clock->suspicion.newest_ms, own.wall_ms)) {
-            clock->suspicion.behind_ms = 0;
-        }
         clock->newest_ms = has_stored ? own.wall_ms : clock->newest_ms;
     }
     clock->last = own;
@@ -297,78 +436,117 @@ void slow_clock_look(struct retention *retention, struct clock_reading own)
 
 // --- Members -------------------------------------------------------------------------------------
 
-static void suspect_clock(struct retention *retention, uint64_t now_ms)
+static bool has_agreed_for(const struct slow_clock *clock, const struct member_clock *member,
+                           int64_t ms)
 {
-    struct slow_clock *clock = &retention->slow_clock;
-    struct node *node = retention->service->node;
-    for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
-        struct replica_member member;
-        replica_member_at(retention->replica, i, &member);
-        if (member.is_self || member.is_series || member.state == MEMBER_GONE) {
-            continue;
-        }
-        uint64_t head_ms = store_head_timestamp(node->store, member.actor);
-        if (is_after(head_ms, now_ms) && head_ms > clock->suspicion.newest_ms) {
-            clock->suspicion =
-                (struct misdating){.actor = member.actor,
-                                   .after = version_vector_get(&clock->earlier, node_actor(node)),
-                                   .behind_ms = head_ms - now_ms,
-                                   .began_ms = now_ms,
-                                   .newest_ms = head_ms};
-        }
-    }
-}
-
-// The suspicion becomes a doubt if a member doubts the same time. It ends if the clock that stamped
-// the event is still later than this one, as that clock may be ahead.
-static void review_suspicion(struct retention *retention)
-{
-    struct slow_clock *clock = &retention->slow_clock;
-    struct replica_link links[LINKS_MAX];
-    uint32_t count = replica_links(retention->replica, links);
-    for (uint32_t i = 0; i < count && clock->suspicion.behind_ms != 0; i++) {
-        uint16_t actor = links[i].actor;
-        uint64_t member_ms = keeper_clock_of_member(retention, links[i].id);
-        if (is_after(member_ms, clock->last.wall_ms)) {
-            if (actor == clock->suspicion.actor) {
-                clock->suspicion.behind_ms = 0;
-            }
-        } else if (!is_after(clock->last.wall_ms, member_ms) && find_open(clock, actor, actor)) {
-            begin_doubt(retention, clock->suspicion);
-            clock->suspicion.behind_ms = 0;
-        }
-    }
+    return member && member->agrees_since.ns != 0 &&
+           instant_reached(instant_add(member->agrees_since, duration_ms(ms)), clock->last.at);
 }
 
 // A member's misdating may be among its events that this node has not read yet.
-static bool is_confirmed(struct retention *retention)
+static bool has_heard(const struct retention *retention, const struct replica_link *link)
+{
+    return version_vector_get(retention->heard, link->actor) >=
+           version_vector_get(link->held, link->actor);
+}
+
+// Returns NULL unless the member's clock agrees with this node's.
+static const struct member_clock *compare_clock(struct retention *retention,
+                                                const struct replica_link *link, uint64_t member_ms)
+{
+    struct slow_clock *clock = &retention->slow_clock;
+    struct member_clock *member = find_member(clock, link->actor);
+    if (is_after(member_ms, clock->last.wall_ms) || is_after(clock->last.wall_ms, member_ms)) {
+        if (member) {
+            member->agrees_since.ns = 0;
+            member->is_shared = false;
+        }
+        return NULL;
+    }
+    uint64_t counter = version_vector_get(link->held, link->actor);
+    if (!member) {
+        member = &clock->members[clock->members_added++ % MEMBER_CLOCKS_MAX];
+        *member = (struct member_clock){
+            .actor = link->actor, .first_counter = counter, .first_ms = member_ms};
+    }
+    if (member->agrees_since.ns == 0) {
+        member->agrees_since = clock->last.at;
+    }
+    member->is_shared |= has_heard(retention, link) && has_agreed_for(clock, member, AGREEMENT_MS);
+    return member;
+}
+
+// Whether the clocks had agreed before the member's doubt began.
+static bool knew_before(const struct member_clock *member, const struct misdating *doubt)
+{
+    return member && (member->first_counter < doubt->after ||
+                      (member->first_counter == doubt->after && doubt->after != 0 &&
+                       !is_after(doubt->newest_ms, member->first_ms)));
+}
+
+static bool has_testified(const struct slow_clock *clock, uint16_t witness,
+                          const struct misdating *doubt)
+{
+    for (uint32_t i = 0; i < clock->count; i++) {
+        const struct misdating *each = &clock->misdatings[i];
+        if (is_testimony(each) && each->owner == witness && each->actor == doubt->owner) {
+            return each->until_ms >= doubt->after;
+        }
+    }
+    return false;
+}
+
+// This node has no doubt of its own. It is a witness if its clock cannot have gone wrong together
+// with the member's: it is proven, has agreed with that clock before, or is later than it.
+static void answer_doubt(struct retention *retention, struct misdating doubt, uint64_t member_ms)
+{
+    struct slow_clock *clock = &retention->slow_clock;
+    const struct member_clock *member = find_member(clock, doubt.owner);
+    uint16_t self = node_actor(retention->service->node);
+    if (clock->is_proven || knew_before(member, &doubt) ||
+        is_after(clock->last.wall_ms, member_ms)) {
+        uint32_t at = find_or_add(
+            clock, (struct misdating){.owner = self, .actor = doubt.owner, .after = UINT64_MAX});
+        clock->misdatings[at].until_ms = doubt.after;
+        mark_changed(clock, at);
+    } else if (has_agreed_for(clock, member, READING_MS)) {
+        // One event earlier, so that no member that has met this course knew it before the doubt.
+        doubt.after = later_ms(clock->course_after, 1) - 1;
+        begin_doubt(retention, doubt);
+    }
+}
+
+// Returns whether the members confirm this node's doubted clock.
+static bool review_members(struct retention *retention)
 {
     struct slow_clock *clock = &retention->slow_clock;
     struct replica_link links[LINKS_MAX];
     uint32_t count = replica_links(retention->replica, links);
+    uint16_t self = node_actor(retention->service->node);
     uint32_t agreeing_count = 0;
     uint32_t later_count = 0;
-    bool has_heard = false;
-    for (uint32_t i = 0; i < count; i++) {
-        uint16_t actor = links[i].actor;
-        uint64_t member_ms = keeper_clock_of_member(retention, links[i].id);
-        if (is_after(member_ms, clock->last.wall_ms)) {
-            later_count++;
-        } else if (member_ms != 0 && !is_after(clock->last.wall_ms, member_ms) &&
-                   !find_open(clock, actor, actor)) {
-            agreeing_count++;
-            has_heard |= links[i].held && version_vector_get(retention->heard, actor) >=
-                                              version_vector_get(links[i].held, actor);
+    bool has_witness = false;
+    for (const struct replica_link *link = links; link < links + count && self != 0; link++) {
+        uint64_t member_ms = keeper_clock_of_member(retention, link->id);
+        if (member_ms == 0 || link->actor == 0 || !link->held) {
+            continue;
+        }
+        const struct misdating *own = find_open(clock, self, self);
+        const struct misdating *doubt = find_open(clock, link->actor, link->actor);
+        const struct member_clock *agreeing = compare_clock(retention, link, member_ms);
+        agreeing_count += agreeing != NULL;
+        later_count += is_after(member_ms, clock->last.wall_ms);
+        if (own && !doubt && has_testified(clock, link->actor, own)) {
+            // While the clock is in the past, the witness may have just started there too.
+            bool is_past = is_alarming(own, clock->last.wall_ms);
+            has_witness |= has_heard(retention, link) &&
+                           has_agreed_for(clock, agreeing, is_past ? AGREEMENT_MS : READING_MS);
+        }
+        if (doubt && !own && !has_testified(clock, self, doubt)) {
+            answer_doubt(retention, *doubt, member_ms);
         }
     }
-    if (agreeing_count <= later_count) {
-        clock->confirmed_at.ns = 0;
-        return false;
-    }
-    if (clock->confirmed_at.ns == 0) {
-        clock->confirmed_at = instant_add(clock->last.at, duration_ms(AGREEMENT_MS));
-    }
-    return has_heard && instant_reached(clock->confirmed_at, clock->last.at);
+    return has_witness && agreeing_count > later_count;
 }
 
 // Whether the owner has stopped stamping the strand, and cannot close the misdating: it is retired,
@@ -377,7 +555,7 @@ static bool is_abandoned(const struct retention *retention, const struct misdati
 {
     bool has_taken_over = misdating->actor != misdating->owner &&
                           atomic_load(&retention->service->node->view.is_leader) &&
-                          retention->slow_clock.suspicion.behind_ms == 0 &&
+                          !retention->slow_clock.is_open &&
                           retention_majority_time(retention) >= misdating->newest_ms;
     for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
         struct replica_member member;
@@ -390,17 +568,18 @@ static bool is_abandoned(const struct retention *retention, const struct misdati
 }
 
 // Closes this node's misdatings if members confirm its clock. The events of an abandoned misdating
-// count from now, and later ones from their timestamps.
+// count from now, and later ones from their timestamps. If this node doubts its own clock, "now"
+// may be wrong too, so its doubt takes those events over.
 static void close_by_members(struct retention *retention)
 {
     struct slow_clock *clock = &retention->slow_clock;
     uint16_t self = node_actor(retention->service->node);
-    clock->confirmed_at.ns = clock->is_open ? clock->confirmed_at.ns : 0;
-    bool is_right = clock->is_open && is_confirmed(retention);
+    bool is_right = review_members(retention);
+    clock->is_proven |= is_right;
     for (uint32_t i = 0; i < clock->count; i++) {
         struct misdating *each = &clock->misdatings[i];
-        if (each->behind_ms == 0 || (each->owner == self && !is_right) ||
-            (each->owner != self && (clock->is_open || !is_abandoned(retention, each)))) {
+        if (each->behind_ms == 0 ||
+            !(each->owner == self ? is_right : is_abandoned(retention, each))) {
             continue;
         }
         if (each->owner != self) {
@@ -409,8 +588,12 @@ static void close_by_members(struct retention *retention)
         }
         each->behind_ms = 0;
         mark_changed(clock, i);
-        update_holds(retention);
+        const struct misdating *own = find_open(clock, self, self);
+        if (own && !is_right) {
+            open_misdating(retention, each->actor, each->after, *own);
+        }
     }
+    update_holds(retention);
 }
 
 // --- Storing -------------------------------------------------------------------------------------
@@ -467,14 +650,11 @@ void slow_clock_start(struct retention *retention)
     clock->newest_ms = later_ms(own_ms, store_head_timestamp(store, open_series(retention)));
     // Another leader's timestamp says nothing about the course of a clock that is already doubted.
     uint64_t from_ms = !doubt ? clock->newest_ms : head_ms != 0 ? head_ms : doubt->began_ms;
-    update_holds(retention);
+    begin_course(retention);
     if (is_after(from_ms, now_ms)) {
         step_back(retention, from_ms, now_ms);
     } else if (is_after(now_ms, from_ms)) {
         step_forward(retention, from_ms, now_ms, true);
-    }
-    if (self != 0 && !clock->is_open) {
-        suspect_clock(retention, now_ms);
     }
     clock->last = (struct clock_reading){now_ms, service_now(service)};
 }
@@ -488,7 +668,6 @@ void slow_clock_turn(struct retention *retention)
     bool is_due = instant_reached(clock->next_review, service->now);
     if (is_due && clock->last.wall_ms != 0) {
         clock->next_review = instant_add(service->now, duration_ms(REVIEW_MS));
-        review_suspicion(retention);
         close_by_members(retention);
         // Without memory it stays older, and a misdating covers more events.
         (void)!version_vector_copy(&clock->earlier, store_port_vector(service->port));
@@ -505,8 +684,7 @@ void slow_clock_raise_alarm(const struct retention *retention, struct alarm_set 
     uint64_t now_ms = service_wall_ms(retention->service);
     for (uint32_t i = 0; i < clock->count; i++) {
         const struct misdating *each = &clock->misdatings[i];
-        if (is_open_at(each, self) && each->actor == self && now_ms < each->newest_ms &&
-            now_ms < sum_ms(each->began_ms, ALARM_MS)) {
+        if (is_open_at(each, self) && each->actor == self && is_alarming(each, now_ms)) {
             struct reason text;
             describe_lag(each, &text);
             alarm_raise(set, ALARM_CLOCK_BEHIND, 0, "%s", text.text);

@@ -9,11 +9,20 @@
 struct alarm_set;
 struct retention;
 
-enum { MISDATINGS_MAX = 256 };
+enum { MISDATINGS_MAX = 256, MEMBER_CLOCKS_MAX = 64 };
 
 struct clock_reading {
     uint64_t wall_ms; // 0 if there was no reading
     struct instant at;
+};
+
+// A member whose clock has agreed with this node's.
+struct member_clock {
+    uint16_t actor;
+    uint64_t first_counter;      // the head of its strand when the clocks first agreed
+    uint64_t first_ms;           // its clock at that time
+    struct instant agrees_since; // 0: the clocks differ
+    bool is_shared;              // this node has read the misdatings of that clock's last step
 };
 
 // Zero-initialised, it only takes events until slow_clock_start.
@@ -28,9 +37,11 @@ struct slow_clock {
     bool is_open;     // a misdating of this node is
     bool covers_term; // this node leads, and has opened a misdating of the series since it began to
 
-    // At the start, the clock was behind the newest event of the member `actor`. Either clock may
-    // be wrong, so this is not in the table. `behind_ms` is 0 if there is no suspicion.
-    struct misdating suspicion;
+    // Since the start, or the last step of the clock.
+    uint64_t course_after; // this node's events up to this counter are older
+    bool is_proven;        // that step or a witness has ended a doubt
+    struct member_clock members[MEMBER_CLOCKS_MAX];
+    uint32_t members_added;
 
     struct clock_reading last;        // at the last look
     struct clock_reading before_jump; // the course that the clock left with its last step forward
@@ -38,7 +49,6 @@ struct slow_clock {
     uint64_t ordinal;                 // of that event's chunk
     struct version_vector earlier;    // events that were stored before the last look
     struct instant next_review;
-    struct instant confirmed_at; // members will have agreed for long enough; 0: they do not agree
     struct event_writer writer;
 };
 
