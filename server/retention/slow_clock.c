@@ -497,14 +497,15 @@ static bool has_testified(const struct slow_clock *clock, uint16_t witness,
 }
 
 // This node has no doubt of its own. It is a witness if its clock cannot have gone wrong together
-// with the member's: it is proven, has agreed with that clock before, or is later than it.
+// with the member's: it is proven, has agreed with that clock before, or is later by the lag.
 static void answer_doubt(struct retention *retention, struct misdating doubt, uint64_t member_ms)
 {
     struct slow_clock *clock = &retention->slow_clock;
     const struct member_clock *member = find_member(clock, doubt.owner);
     uint16_t self = node_actor(retention->service->node);
-    if (clock->is_proven || knew_before(member, &doubt) ||
-        is_after(clock->last.wall_ms, member_ms)) {
+    bool is_later = is_after(clock->last.wall_ms, member_ms) &&
+                    !is_after(doubt.behind_ms, clock->last.wall_ms - member_ms);
+    if (clock->is_proven || knew_before(member, &doubt) || is_later) {
         uint32_t at = find_or_add(
             clock, (struct misdating){.owner = self, .actor = doubt.owner, .after = UINT64_MAX});
         clock->misdatings[at].until_ms = doubt.after;
