@@ -59,6 +59,30 @@ static int pause_until(const struct cli *cli, struct weir *weir, struct instant 
     }
 }
 
+// The advice goes to standard error, because scripts compare the lines of the verdicts.
+static void advise_on_silent(const struct cli *cli, const struct cluster_table *table)
+{
+    for (size_t i = 0; i < table->members_count; i++) {
+        const struct weir_member *row = &table->members[i];
+        if (row->verdict != WEIR_VERDICT_UNKNOWN || row->is_self || row->is_copy ||
+            row->state == WEIR_MEMBER_RETIRED) {
+            continue;
+        }
+        if (row->is_connected) {
+            cli_remark(cli,
+                       "actor %u is connected, but its answer did not come in time: it is frozen "
+                       "or busy, or its line is slow or has just been cut. Repeat with `--wait "
+                       "30s'. If it stays silent, check that node's log and its network",
+                       row->actor);
+        } else {
+            cli_remark(cli,
+                       "actor %u has no connection to this node: it is down or cut off. Start or "
+                       "reconnect it. If it is gone for good, run `weir cluster retire %u'",
+                       row->actor, row->actor);
+        }
+    }
+}
+
 static int verify(const struct cli *cli, const struct cluster_options *options, struct weir *weir,
                   struct output *output)
 {
@@ -79,8 +103,11 @@ static int verify(const struct cli *cli, const struct cluster_options *options, 
             err = err != 0                         ? err
                   : options->format == FORMAT_JSON ? cluster_print_verdicts_json(output, &table)
                                                    : cluster_print_verdicts(output, &table);
-            cluster_table_deinit(&table);
             status = output_end(output, err);
+            if (status == 0) {
+                advise_on_silent(cli, &table);
+            }
+            cluster_table_deinit(&table);
             return status != 0 || equal ? status : STATUS_NOT_EQUAL;
         }
         cluster_table_deinit(&table);

@@ -42,6 +42,7 @@ enum {
     EXPORT_MARK_PERIOD_MS = 1000,
     CLUSTER_TIMEOUT_MS = 1000,
     START_TIMEOUT_MS = 1000,
+    WAIT_REMARK_PERIOD_MS = 60000,
     REST_MS = 20000, // a member that is started again may have the rest
 };
 
@@ -70,9 +71,11 @@ struct consumer {
     uint64_t match_ticket; // asks whether anything matches that is there already; 0: no more
     struct instant rest_due; // when to ask whether anybody has what is missing; INSTANT_NEVER: not
     uint64_t rest_ticket;    // asks that; 0: it does not
-    uint16_t waits_for;      // what -v said of stable order last; 0: nothing
-    uint64_t gone_said;      // see gone_say
-    int status;              // the exit status, once a step returns DONE
+    uint16_t waits_for;      // the member that stable order was last said to wait for; 0: none
+    uint64_t waited_printed; // `printed` at that time
+    struct instant wait_remark_due; // before this time, that member is not named again
+    uint64_t gone_said;             // see gone_say
+    int status;                     // the exit status, once a step returns DONE
 };
 
 // What a step says: go on, or the end, with consumer->status.
@@ -223,7 +226,6 @@ static bool is_left_out(const struct consumer *consumer, struct weir_bytes names
 
 static enum step print(struct consumer *consumer, const struct weir_event *event)
 {
-    consumer->waits_for = 0;
     if (is_left_out(consumer, event->name)) {
         return STEP_ON;
     }
@@ -255,19 +257,22 @@ static void say_cursor(struct consumer *consumer, const char *what)
     }
 }
 
-// In stable order, with -v. The node says it again when it waits for another one.
+// The node tells of a wait that has lasted a second. A slow member is not named at each event.
 static void say_waiting(struct consumer *consumer, uint16_t actor)
 {
-    if (!consumer->cli->connection.is_verbose || actor == consumer->waits_for) {
+    bool is_new_wait = consumer->printed > consumer->waited_printed &&
+                       instant_reached(consumer->wait_remark_due, clock_now());
+    if (actor == 0 || (actor == consumer->waits_for && !is_new_wait)) {
         return;
     }
     consumer->waits_for = actor;
+    consumer->waited_printed = consumer->printed;
+    consumer->wait_remark_due = instant_add(clock_now(), duration_ms(WAIT_REMARK_PERIOD_MS));
     progress_clear(&consumer->progress);
-    if (actor != 0) {
-        cli_say_verbose(consumer->cli,
-                        "stable order is waiting for actor %u; `weir cluster status' shows why",
-                        actor);
-    }
+    cli_remark(consumer->cli,
+               "stable order is waiting for actor %u; `weir cluster status' shows why. Start or "
+               "reconnect that member. If it is gone for good, run `weir cluster retire %u'",
+               actor, actor);
 }
 
 // In JSON a line between the events.

@@ -20,6 +20,7 @@ FRONTIER, WAITING = 4, 5
 NOT_MEMBER, REFUSED = 41, 42
 EQUAL, BEHIND, AHEAD, DIVERGED = 1, 2, 3, 4
 SELF, CONNECTED = 1, 2
+RETIRED = 3
 FEWER, NOT_EQUAL, TIMED_OUT, FAILED = 4, 6, 7, 1
 
 
@@ -119,6 +120,18 @@ def verify_waits_for_a_node_that_still_joins(_):
     expect("not a member of a cluster yet" in result.stdout, "why", result)
     node.weir("cluster", "verify", "--wait", "60s")
     expect_equal(len(node.taken), 3, "questions")
+
+
+@test
+def verify_says_what_to_do_about_members_without_a_verdict(_):
+    rows = [row(1, flags=SELF), row(2, flags=CONNECTED), row(3)]
+    rows += [row(4, EQUAL), row(5, state=RETIRED)]
+    result = Node(lambda _: cluster(*rows)).weir("cluster", "verify", status=NOT_EQUAL)
+    verdicts = ["actor 2: did not answer", "actor 3: cannot be reached"]
+    expect_equal(result.lines[1:3], verdicts, "verdicts")
+    silent, absent = result.stderr.splitlines()
+    expect("actor 2" in silent and "frozen" in silent and "--wait" in silent, "advice", result)
+    expect("actor 3" in absent and "weir cluster retire 3" in absent, "advice", result)
 
 
 @test
@@ -315,8 +328,11 @@ def marks_are_lines_of_json_or_said(_):
     result = node.weir("consume", "--marks")
     expect_equal(result.stdout, "", "stdout")
     expect("frontier 0000000000000000000965535" in result.stderr, "frontier", result)
-    result = node.weir("consume", "-v", "--order", "stable")
-    expect_equal(result.stderr.count("waiting for actor 3"), 1, "how often it says so")
+    for options in ((), ("-v",)):
+        result = node.weir("consume", *options, "--order", "stable")
+        expect_equal(result.stderr.count("waiting for actor 3"), 1, "how often it says so")
+        expect("weir cluster retire 3" in result.stderr, "the remedy", result)
+    expect_equal(node.weir("consume", "--quiet", "--order", "stable").stderr, "", "with --quiet")
 
 
 @test
