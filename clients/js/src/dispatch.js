@@ -41,6 +41,21 @@ export function findDispatcher() {
 }
 
 /**
+ * Returns a copy of the Agent, whose sockets the signal destroys. Aborting a request leaves a
+ * connecting socket open, which keeps Node.js from exiting until it times out. Returns the Agent
+ * itself if it has its own function to connect, or if its options cannot be read.
+ * @param {any} agent @param {AbortSignal} signal
+ */
+export function closableCopy(agent, signal) {
+  const [options, factory] = ["options", "factory"].map((name) =>
+    agent[/** @type {any} */ (Object.getOwnPropertySymbols(agent)
+      .find((symbol) => symbol.description === name))]);
+  return options && factory && typeof options.connect !== "function"
+    ? new agent.constructor({ ...options, factory, connect: { ...options.connect, signal } })
+    : agent;
+}
+
+/**
  * Returns names and values in turn, with the defaults of fetch that a proxy may look at.
  * @param {Init} init
  */

@@ -2,7 +2,7 @@
 // caller. Failures of the network become Unavailable.
 
 import { textOfBytes } from "./bytes.js";
-import { Dispatched, findDispatcher } from "./dispatch.js";
+import { Dispatched, closableCopy, findDispatcher } from "./dispatch.js";
 import { Unavailable, errorOfAnswer } from "./errors.js";
 
 /**
@@ -65,6 +65,8 @@ export class Exchange {
   #abortion;
   /** @type {TextDecoder | undefined} Needed only after a piece that may end within a character. */
   #decoder;
+  /** @type {AbortController | undefined} Ends the connection, if it is not shared. */
+  #connection;
   isComplete = false;
   /** @type {string | null} The header Weir-Cluster of the answer. */
   cluster = null;
@@ -88,6 +90,12 @@ export class Exchange {
     this.url = url;
     this.patience = patience;
     this.signal = signal;
+  }
+
+  /** Uses a connection of its own, which `close` ends even while it is being made. */
+  unshare() {
+    this.#connection = new AbortController();
+    return this;
   }
 
   /** @template T @param {Promise<T>} step */
@@ -117,7 +125,9 @@ export class Exchange {
    * @param {string} target @param {Init} init
    */
   async start(target, init) {
-    const dispatcher = findDispatcher();
+    const shared = findDispatcher();
+    const dispatcher =
+      shared && this.#connection ? closableCopy(shared, this.#connection.signal) : shared;
     const transfer = this.#transfer = dispatcher ? new Dispatched(dispatcher) : new Fetched();
     await this.wait(
       this.#abortion ? Promise.reject(this.#abortion) : transfer.send(this.url + target, init));
@@ -189,5 +199,6 @@ export class Exchange {
     if (!this.isComplete) {
       this.abort();
     }
+    this.#connection?.abort();
   }
 }

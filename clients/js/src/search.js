@@ -79,7 +79,7 @@ export class Search {
   async #accepts(url, target, signal) {
     let exchange;
     try {
-      exchange = new Exchange(url, Math.max(PROBE_MS_MIN, this.#nodes.patience), signal);
+      exchange = new Exchange(url, Math.max(PROBE_MS_MIN, this.#nodes.patience), signal).unshare();
       await this.#nodes.start(exchange, target, {}, { isHeld: true });
       await exchange.readAll();
       return true;

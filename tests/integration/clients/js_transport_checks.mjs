@@ -46,6 +46,16 @@ const asNode = (handle) => (request, response) => {
 
 const imitate = (handle) => listen(http.createServer(asNode(handle)));
 
+/** A node that is cut off, and has only heartbeats for its readers. */
+const imitateCutOff = () => imitate((request, response) => {
+  if (request.url.startsWith("/readyz")) {
+    response.writeHead(503).end();
+    return;
+  }
+  const beating = setInterval(() => response.write('{"mark":"heartbeat","reach":1}\n'), 10);
+  response.on("close", () => clearInterval(beating));
+});
+
 /** Sets the dispatcher until the check ends. */
 function useDispatcher(dispatcher) {
   const before = undici.getGlobalDispatcher();
@@ -240,9 +250,35 @@ const checks = {
       assert.equal((await weir.produce("/a", "x")).id, "1");
     }
   },
+
+  // A handshake that gets no answer keeps the socket connecting, as dropped packets do.
+  async the_end_of_a_search_closes_a_connecting_socket() {
+    if (mode === "fetch") { // it hides its sockets
+      return;
+    }
+    const silent = net.createServer(), stop = new AbortController(), failures = [];
+    const note = ({ error }) => failures.push(error.name);
+    subscribe("undici:client:connectError", note);
+    const weir = new Weir([await imitateCutOff(), await listen(silent, "https")]);
+    const reading = weir.consume("/a", { follow: true, signal: stop.signal }).toArray();
+    const [socket] = await once(silent, "connection");
+    stop.abort();
+    await assert.rejects(reading, { name: "AbortError" });
+    await once(socket.resume(), "close");
+    unsubscribe("undici:client:connectError", note);
+    assert.deepEqual(new Set(failures), new Set(["AbortError"]));
+  },
 };
 
 const checksWithUndici = {
+  async a_search_trusts_the_authority_of_the_agent() {
+    const identity = { cert: file("node.pem"), key: file("node.key") };
+    const better = https.createServer(identity, asNode((_, response) => response.end(line("x"))));
+    useDispatcher(new undici.Agent({ connect: { ca: file("authority.pem") } }));
+    const weir = new Weir([await imitateCutOff(), await listen(better, "https")]);
+    assert.deepEqual(await texts(weir.consume("/a", { follow: true, limit: 1 })), ["x"]);
+  },
+
   async a_proxy_gets_the_requests() {
     let count = 0;
     const { port } = new URL(url), weir = new Weir(url);
