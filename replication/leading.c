@@ -23,6 +23,7 @@ enum {
     STALL_MS = 1500,      // of the leader's own write, before another voter takes over
     STALL_AMONG_SLOW_MS = 10000,  // the same if the other voters are slow too
     DEFER_MS = 3000,              // without a leader, before a voter with a backlog stands too
+    DEFER_MS_MAX = 15000,         // the same if the others are linked, and may not have heard yet
     NEEDED_MS = 30000,            // for which it then ignores its backlog
     SLOW_BYTES_PER_MS = 4 * 1024, // these wait longer for a large slot
 };
@@ -302,15 +303,38 @@ static void begin_candidacy(struct replica *replica)
     begin_round(replica);
 }
 
-// The voters to which this node defers may lack links to each other.
+// Whether a voter without a backlog reaches a majority, apart from this node.
+static bool can_others_elect(const struct replica *replica)
+{
+    const struct voters *voters = &replica->series.term.voters;
+    for (const struct voter *voter = voters->items; voter < voters->items + voters->count;
+         voter++) {
+        const struct link *link = series_link(replica, voter->actor);
+        uint32_t count = 1;
+        for (uint32_t i = 0; link && !(link->voter.flags & VOTING_BACKLOG) && i < voters->count;
+             i++) {
+            uint16_t actor = voters->items[i].actor;
+            count += actor != replica->actor && actor != voter->actor &&
+                     version_vector_get(&link->reaches, actor) > 0;
+        }
+        if (count >= voters_majority(voters)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// The voters to which this node defers may lack links to each other. Otherwise its resignation may
+// still be waiting behind its backlog.
 static void limit_deferring(struct replica *replica)
 {
     struct leading_state *state = &replica->series.leading;
     state->defers_since = leading_has_successor(replica)
                               ? instant_earlier(state->defers_since, replica->now)
                               : INSTANT_NEVER;
-    if (instant_reached(instant_add(state->defers_since, replica_timeout(replica, DEFER_MS)),
-                        replica->now)) {
+    struct duration patience =
+        replica_timeout(replica, can_others_elect(replica) ? DEFER_MS_MAX : DEFER_MS);
+    if (instant_reached(instant_add(state->defers_since, patience), replica->now)) {
         state->defers_since = INSTANT_NEVER;
         state->needed_until = instant_add(replica->now, replica_timeout(replica, NEEDED_MS));
     }
