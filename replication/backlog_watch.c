@@ -74,6 +74,11 @@ static enum backlog_level level_of(const struct backlog_watch *watch,
     return is_delayed(watch, clock, BRIEF_MS) ? BACKLOG_BRIEF : BACKLOG_NONE;
 }
 
+static enum backlog_level level_to_send(const struct backlog_watch *watch)
+{
+    return MAX(level_of(watch, &watch->sending), level_of(watch, &watch->spreading));
+}
+
 static void clock_stop(struct backlog_clock *clock)
 {
     clock->since = INSTANT_NEVER;
@@ -541,6 +546,8 @@ void backlog_watch_turn(struct backlog_watch *watch, const struct backlog_facts 
         watch_spreading(watch, &look);
         watch_trailing(watch, &look);
     }
+    watch->has_given_way =
+        level_to_send(watch) == BACKLOG_LASTING && (watch->has_given_way || watch->can_be_spared);
 }
 
 struct instant backlog_watch_deadline(const struct backlog_watch *watch)
@@ -574,8 +581,8 @@ void backlog_watch_note_transit(struct backlog_watch *watch, struct instant now)
 void backlog_watch_fill_log_state(const struct backlog_watch *watch, struct replica_log_state *log)
 {
     log->to_fetch = level_of(watch, &watch->fetching);
-    log->to_send = MAX(level_of(watch, &watch->sending), level_of(watch, &watch->spreading));
-    if (log->to_send == BACKLOG_LASTING && !watch->can_be_spared) {
+    log->to_send = level_to_send(watch);
+    if (log->to_send == BACKLOG_LASTING && !watch->has_given_way) {
         log->to_send = BACKLOG_BRIEF;
     }
     log->is_far_behind =

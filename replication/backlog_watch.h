@@ -69,6 +69,7 @@ struct backlog_watch {
     // The linked members that do not lag are a majority. Otherwise this node stays ready and goes
     // on coordinating, because no other node would do better.
     bool can_be_spared;
+    bool has_given_way; // that has been true during its lasting backlog to send
 };
 
 void backlog_watch_init(struct backlog_watch *watch, uint32_t cluster_timeout_ms);

@@ -65,6 +65,13 @@ struct indirect_members replica_indirect_members(const struct replica *replica)
     return replica->fitness.indirect;
 }
 
+uint32_t replica_links_count_of(const struct replica *replica, uint64_t link)
+{
+    const struct link *other = link_find(replica, link);
+    // The gossip names its sender in place of this node.
+    return other && !is_large(replica) ? other->reaches.count : LINKS_MAX;
+}
+
 static struct instant broken_at(const struct replica *replica)
 {
     const struct fitness_state *state = &replica->fitness;
@@ -114,7 +121,7 @@ void fitness_step(struct replica *replica)
     }
     flags |= log->to_send == BACKLOG_LASTING ? NOTE_SENDS_LATE : 0;
     flags |= log->is_far_behind ? NOTE_FAR_BEHIND : 0;
-    flags |= replica_fetches_slowly(replica) ? NOTE_FETCHES_SLOWLY : 0;
+    flags |= !is_full && replica_fetches_slowly(replica) ? NOTE_FETCHES_SLOWLY : 0;
     flags |= unconfirmed_has_spared_events(replica) ? NOTE_SPARES_EVENTS : 0;
     if (flags != state->note_flags) {
         state->note_flags = flags;

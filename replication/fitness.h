@@ -46,3 +46,6 @@ struct event_id replica_own_branch(const struct replica *replica);
 // The flags of the newest note for that link, without NOTE_WHOLE. The driver puts them into each
 // note as it leaves, because each note replaces the flags of the one before.
 uint32_t replica_note_flags(const struct replica *replica, uint64_t link);
+
+// How many links the member of this link has, by its gossip. LINKS_MAX in a large cluster.
+uint32_t replica_links_count_of(const struct replica *replica, uint64_t link);

@@ -332,6 +332,12 @@ static void on_chunks_heard(struct replica *replica, link_id id)
     }
 }
 
+static void on_transit(struct replica *replica, link_id id)
+{
+    on_chunks_heard(replica, id);
+    sources_in_transit(replica, id);
+}
+
 static void on_applied(struct replica *replica, const struct replica_applied *applied)
 {
     on_chunks_heard(replica, applied->link);
@@ -476,8 +482,7 @@ static int take_event(struct replica *replica, const struct replica_event *event
         on_applied(replica, &event->applied);
         return 0;
     case REPLICA_TRANSIT:
-        on_chunks_heard(replica, event->transit);
-        sources_in_transit(replica, event->transit);
+        on_transit(replica, event->transit);
         return 0;
     case REPLICA_COMMITTED:
         return on_committed(replica, &event->committed);

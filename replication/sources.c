@@ -39,6 +39,7 @@ enum {
     LATE_MEMORY_MS = 8000,    // a late source may be exchanged for a link that was slow before then
     RATE_MEMORY_MS = 60000,   // the same for a source that keeps up
     LEVEL_PATIENCE_MS = 4000, // with a near source that has nothing more, if the others are slow
+    FELLOW_PATIENCE_MS = 16000, // the same if it says that it is fetching
     CIRCLE_MS = 1000,
     RATE_MIN = 256 * KIB, // lower rates cannot be told apart, because frames are so large
     BULK_BYTES = 64 * KIB,
@@ -341,6 +342,14 @@ static bool is_fellow(const struct replica *replica, const struct link *link, ui
     return (link->note_flags & NOTE_FETCHES_SLOWLY) && is_fetching(replica, link, actor);
 }
 
+// Whether the member is on this side of a slow line, so that trying it costs nothing.
+static bool seems_near(const struct replica *replica, const struct link *link,
+                       const struct link *current, uint16_t actor)
+{
+    return is_fetching(replica, link, actor) ||
+           (link->note_flags & ~current->note_flags & NOTE_FETCHES_SLOWLY);
+}
+
 // Returns a link that is ahead, and may be faster. Among equals it is the one that is least ahead,
 // which most likely fetches the same backlog.
 static struct link *find_faster(struct replica *replica, const struct source *source,
@@ -362,7 +371,7 @@ static struct link *find_faster(struct replica *replica, const struct source *so
         if (link == current || link->is_extra || !link_pace_is_ahead(&link->pace, actor, held) ||
             !is_clearly_faster(rate, is_late ? current->pace.rate : source->left_rate) ||
             !is_eligible(replica, link, actor, held + 1) ||
-            (stays_near && !is_fetching(replica, link, actor))) {
+            (stays_near && !seems_near(replica, link, current, actor))) {
             continue;
         }
         if (!best || rate > rate_of(replica, best, memory_ms) ||
@@ -412,7 +421,7 @@ static bool move_to_faster(struct replica *replica, struct source *source, struc
         return false;
     }
     struct link *faster = find_faster(replica, source, current, held);
-    if (is_late && !(faster && is_fetching(replica, faster, source->actor))) {
+    if (is_late && !(faster && seems_near(replica, faster, current, source->actor))) {
         struct link *fellow = find_fellow(replica, source, current, held);
         faster = fellow ? fellow : faster;
     }
@@ -438,6 +447,10 @@ static bool awaits_slow_line(const struct replica *replica, const struct source 
     if (version_vector_get(&current->held, source->actor) > held) { // the pull may be on its way
         return replica_sees_slow_line(replica) &&
                !is_stalled(replica, source, current, LEVEL_PATIENCE_MS);
+    }
+    if (is_busy && !is_higher) {
+        struct instant moved = latest_of(source->asked, source->arrived);
+        return !instant_reached(instant_add(moved, duration_ms(FELLOW_PATIENCE_MS)), replica->now);
     }
     return (source->is_bulk || is_busy) && !(current->note_flags & NOTE_CANNOT_STORE) &&
            !(is_higher && version_vector_get(&current->pulls, source->actor) > 0) &&

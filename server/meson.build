@@ -126,6 +126,7 @@ node_sources = files(
   'cluster/reissued_before.c',
   'cluster/reissued_events.c',
   'cluster/replica_setup.c',
+  'cluster/send_window.c',
   'cluster/timer_watch.c',
   'delivery/feed.c',
   'delivery/feed_reader.c',

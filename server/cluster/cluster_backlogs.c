@@ -1,5 +1,6 @@
 // Connects the backlog watch to the log, the links, the router's gate and the forwarding of jobs.
 
+#include "replication/fitness.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/router.h"
 
@@ -52,7 +53,7 @@ struct router_backlog cluster_backlog_for_router(const struct cluster *cluster)
     };
 }
 
-// --- Jobs --------------------------------------------------------------------------------------
+// --- Jobs, and the requests of other members ----------------------------------------------------
 
 // A job need not wait for the acknowledgement of this node's own event, once that is on its way to
 // a majority, and precedes the job on its link.
@@ -71,6 +72,19 @@ static bool is_held_or_sent(const struct peer *receiver, struct event_id id)
         count += peer_sent_up_to(container_of(link, struct peer, link), id.actor) >= id.counter;
     }
     return count >= cluster->backlog_watch.half;
+}
+
+bool peer_has_held_causes(const struct peer *peer, const struct version_vector *causes)
+{
+    uint32_t links_count = replica_links_count_of(peer->cluster->replica, peer->id);
+    for (uint32_t i = 0; links_count < peer->cluster->backlog_watch.half && i < causes->count;
+         i++) {
+        const struct event_id cause = {causes->entries[i].counter, causes->entries[i].actor};
+        if (!is_held_or_sent(peer, cause)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static bool can_others_show(const struct peer *receiver, struct event_id job)

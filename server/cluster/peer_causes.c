@@ -6,6 +6,7 @@
 // CAUSES precedes a message with events, and has the entries that its pull or its link has not had.
 // A member without PEER_CAUSES_BY_STRAND adds all of them up, and expects the same of this node.
 
+#include "proto/base/code_probe.h"
 #include "proto/model/slice.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/router.h"
@@ -170,6 +171,23 @@ int peer_prepend_causes(struct peer *peer, struct peer_item *item)
 
 // --- Receiving ---------------------------------------------------------------------------------
 
+static int note_series_causes(struct peer *peer, const struct peer_message *message)
+{
+    struct version_vector *series = &peer->cluster->series.causes;
+    struct version_vector *unheld = &peer->in.unheld_causes;
+    // The link names each cause only once, so a slot may need those of a refused request.
+    if (version_vector_merge(unheld, &peer->in.causes)) {
+        return ERR_MEMORY;
+    }
+    if (message->kind == PEER_NUMBERED && !peer_has_held_causes(peer, unheld)) {
+        CODE_PROBE(true, "the leader refuses the request of a member with too few links");
+        return 0;
+    }
+    int err = version_vector_merge(series, unheld);
+    version_vector_clear(unheld);
+    return err;
+}
+
 int peer_note_causes(struct peer *peer, const struct peer_message *message)
 {
     struct cluster *cluster = peer->cluster;
@@ -177,7 +195,7 @@ int peer_note_causes(struct peer *peer, const struct peer_message *message)
     if (peer->state != PEER_LINKED || (message->kind != PEER_CHUNKS && !is_numbered)) {
         return 0;
     }
-    int err = is_numbered ? version_vector_merge(&cluster->series.causes, &peer->in.causes)
+    int err = is_numbered ? note_series_causes(peer, message)
                           : strand_causes_raise(&cluster->causes.by_strand, message->chunks.actor,
                                                 &peer->in.causes);
     if (peer_has_causes_by_strand(peer)) {
@@ -231,4 +249,5 @@ void peer_causes_deinit(struct peer *peer)
     version_vector_deinit(&peer->causes_out.news);
     buffer_deinit(&peer->causes_out.encoded);
     version_vector_deinit(&peer->in.causes);
+    version_vector_deinit(&peer->in.unheld_causes);
 }

@@ -11,10 +11,22 @@ static bool is_member(struct peer *peer)
     return peer->is_member;
 }
 
+static const char *find_refusal(struct peer *peer, const struct peer_message *message)
+{
+    if (!is_member(peer)) {
+        return "the leader does not know this node as a member yet; try again, or use another node";
+    }
+    if (peer->in.unheld_causes.count > 0 &&
+        !(message->kind == PEER_NUMBERED && (message->numbered.flags & NUMBERED_BARRIER))) {
+        return "most members still lack events that this node has; use another node, or wait";
+    }
+    return NULL;
+}
+
 int peer_receive_numbered(struct peer *peer, const struct peer_message *message,
                           struct reason *reason)
 {
-    return router_link_receive(peer->routed, message, is_member(peer), reason);
+    return router_link_receive(peer->routed, message, find_refusal(peer, message), reason);
 }
 
 bool peer_next_numbered(struct peer *peer, struct peer_item *item_out)

@@ -12,6 +12,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/base/planted.h"
 #include "proto/model/chunk.h"
@@ -25,9 +26,20 @@ static struct store_port *port_of(const struct peer *peer)
     return peer->cluster->service->port;
 }
 
-static bool has_credit(const struct peer *peer)
+static struct instant now_of(const struct peer *peer)
 {
-    return peer->out.credit > 0 || IS_PLANTED(PLANTED_CREDIT_IGNORED);
+    return peer->cluster->service->now;
+}
+
+static bool may_send(const struct peer *peer)
+{
+    return (peer->out.credit > 0 && send_window_is_open(&peer->out.window, now_of(peer))) ||
+           IS_PLANTED(PLANTED_CREDIT_IGNORED);
+}
+
+static size_t frame_bytes(const struct peer *peer)
+{
+    return MIN(send_window_bytes(&peer->out.window, now_of(peer)) / 2, PEER_FRAME_BYTES);
 }
 
 // --- The table of pulls ------------------------------------------------------------------------
@@ -121,9 +133,9 @@ static bool pull_settle(struct peer *peer, struct pull *pull)
         pull_set_state(peer, pull, PULL_LIVE);
         return true;
     }
-    bool may_send = pull->position < last &&
+    bool can_read = pull->position < last &&
                     pull->position < replica_send_limit(peer->cluster->replica, pull->actor);
-    pull_set_state(peer, pull, may_send ? PULL_READS : PULL_WAITS);
+    pull_set_state(peer, pull, can_read ? PULL_READS : PULL_WAITS);
     return true;
 }
 
@@ -183,6 +195,7 @@ void peer_add_credit(struct peer *peer, uint64_t bytes)
         return; // more than enough is no use
     }
     out->credit += (int64_t)bytes;
+    send_window_note_credit(&out->window, bytes, now_of(peer));
     if (out->count > 0) {
         peer_mark_ready(peer);
     }
@@ -279,7 +292,7 @@ static void read_result(struct peer *peer, struct pull *pull)
     }
     pull->is_checked = true;
     out->read_block = read->block;
-    out->is_block_final = pull->was_overtaken && has_credit(peer);
+    out->is_block_final = pull->was_overtaken && may_send(peer);
     read->block = NULL;
     peer_send_removals(peer, &read->strand.removals);
 }
@@ -362,10 +375,10 @@ static void read_next(struct peer *peer)
         read_init(read, READ_STRAND);
         out->is_read_open = true;
         read->strand.position = position;
-        read->bytes_max = PEER_FRAME_BYTES;
         read->strand.tells_hollow = true;
         read->strand.takes_halves = true;
     }
+    read->bytes_max = frame_bytes(peer);
     read->strand.upper_hash = replica_seal_hash(peer->cluster->replica, pull->actor, limit);
     version_vector_clear(&read->upper);
     if (version_vector_set(&read->upper, pull->actor, end->last < limit ? end->last : limit)) {
@@ -383,6 +396,7 @@ static void item_fill(struct peer *peer, struct pull *pull, uint64_t last, struc
                        item->length);
     pull->position = last;
     peer->out.credit -= (int64_t)item->length;
+    send_window_note_sent(&peer->out.window, item->length, now_of(peer));
     item->head = (struct peer_message){.kind = PEER_CHUNKS, .chunks = {.actor = pull->actor}};
 }
 
@@ -415,7 +429,8 @@ static bool give_read(struct peer *peer, struct peer_item *item_out)
 struct span {
     struct pull *pull;
     size_t offset;
-    size_t length;  // up to the last end of a produce
+    size_t length; // up to the last end of a produce
+    size_t length_wanted;
     uint64_t last;  // there
     uint64_t prev;  // of what may follow
     size_t scanned; // where the walk is
@@ -466,7 +481,7 @@ static bool span_extend(const struct block *block, struct span *span)
 {
     struct chunk_header header;
     if (span->scanned >= block->length ||
-        (span->length > 0 && span->scanned - span->offset >= PEER_FRAME_BYTES)) {
+        (span->length > 0 && span->scanned - span->offset >= span->length_wanted)) {
         return false;
     }
     size_t length = chunk_load(block, span->scanned, &header);
@@ -497,6 +512,7 @@ static bool span_find(struct peer *peer, struct span *span_out)
         struct span span = {
             .pull = pull,
             .offset = out->offset,
+            .length_wanted = frame_bytes(peer),
             .scanned = out->offset,
             .prev = header.prev,
         };
@@ -555,7 +571,7 @@ static bool give_live(struct peer *peer, struct peer_item *item_out)
 static bool give_in_turn(struct peer *peer, struct peer_item *item_out)
 {
     struct peer_out *out = &peer->out;
-    if (out->live_bytes >= PEER_FRAME_BYTES && give_read(peer, item_out)) {
+    if (out->live_bytes >= frame_bytes(peer) && give_read(peer, item_out)) {
         out->live_bytes = 0;
         return true;
     }
@@ -569,11 +585,11 @@ static bool give_in_turn(struct peer *peer, struct peer_item *item_out)
 
 bool peer_next_chunks(struct peer *peer, struct peer_item *item_out)
 {
-    if (!has_credit(peer)) {
+    if (!may_send(peer)) {
         return false;
     }
     bool is_given = give_in_turn(peer, item_out);
-    if (has_credit(peer)) {
+    if (may_send(peer)) {
         read_next(peer); // while this is being sent
     }
     return is_given;

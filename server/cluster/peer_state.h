@@ -7,6 +7,7 @@
 #include "replication/replica.h"
 #include "server/cluster/peer.h"
 #include "server/cluster/peer_parcel.h"
+#include "server/cluster/send_window.h"
 #include "server/durable/peer_forwards.h"
 #include "server/session/service_state.h"
 
@@ -58,6 +59,7 @@ struct peer_out {
     uint32_t turn; // whose turn it is to be read
     uint32_t reads_count;
     int64_t credit;
+    struct send_window window;
     size_t live_bytes; // sent since a block from the disk last had its turn
 
     uint64_t ordinal;    // live: everything up to it was looked at
@@ -95,9 +97,10 @@ struct peer_in {
     uint64_t credit_due;
     struct peer_durable durable[PEER_DURABLE_MAX];
     uint32_t durable_count;
-    struct buffer scratch;          // bodies
-    struct version_vector removals; // all that REMOVALS has named on this link
-    struct version_vector causes;   // named for the next message; see peer_causes.c
+    struct buffer scratch;               // bodies
+    struct version_vector removals;      // all that REMOVALS has named on this link
+    struct version_vector causes;        // named for the next message; see peer_causes.c
+    struct version_vector unheld_causes; // of its requests, which are refused meanwhile
 };
 
 struct peer_shown_state {
@@ -333,6 +336,10 @@ void peer_shown_deinit(struct peer *peer);
 void peer_ask_chunk(struct peer *peer, const struct peer_ask *ask);
 
 // --- peer_numbered.c ---------------------------------------------------------------------------
+
+// Whether a majority holds these causes of the member's request. It has checked that itself, unless
+// it has too few links.
+bool peer_has_held_causes(const struct peer *peer, const struct version_vector *causes);
 
 // Takes a NUMBERED or a JUDGED; outcomes as router_link_receive.
 int peer_receive_numbered(struct peer *peer, const struct peer_message *message,

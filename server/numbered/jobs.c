@@ -15,7 +15,7 @@
 struct jobs {
     struct leader *leader;
     struct leader_chain chain;
-    bool is_chain_refused; // the sender was not a member when a request of this chain came
+    const char *chain_refusal; // the sender was not a member when a request of this chain came
     bool is_closed;
     uint32_t count; // at the leader, or in `results`
     size_t bytes;
@@ -119,7 +119,8 @@ static void fill_request(struct leader_request *request, const struct peer_numbe
 }
 
 int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
-                const struct produce_draft *draft, struct numbered_request *owner, bool is_member)
+                const struct produce_draft *draft, struct numbered_request *owner,
+                const char *refusal)
 {
     assert(!jobs->is_closed);
     size_t bytes = numbered->events.length + numbered->steps.length;
@@ -137,7 +138,7 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
     }
     if ((numbered->flags & NUMBERED_NEW_CHAIN) && jobs->count == 0) {
         jobs->chain = (struct leader_chain){0};
-        jobs->is_chain_refused = false;
+        jobs->chain_refusal = NULL;
     }
     fill_request(&job->request, numbered, draft);
     job->request.results = results;
@@ -148,12 +149,10 @@ int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
     job->owner = owner ? numbered_request_ref(owner) : NULL;
     jobs->count++;
     jobs->bytes += bytes;
-    jobs->is_chain_refused |= !is_member;
-    if (jobs->is_chain_refused) {
+    jobs->chain_refusal = refusal ? refusal : jobs->chain_refusal;
+    if (jobs->chain_refusal) {
         job->request.error = WIRE_NO_LEADER;
-        reason_set(&job->request.reason, 0,
-                   "nothing was stored: the leader does not know this node as a member yet; try "
-                   "again, or use another node");
+        reason_set(&job->request.reason, 0, "nothing was stored: %s", jobs->chain_refusal);
         list_append(&jobs->results, &job->link);
         return 0;
     }

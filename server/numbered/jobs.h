@@ -24,11 +24,11 @@ struct jobs *jobs_new(struct leader *leader); // NULL: no memory
 void jobs_close(struct jobs *jobs);
 
 // Submits a valid request to the leader. With an `owner`, the job takes a reference to it and uses
-// the views in place; without one it copies them. If `is_member` is false, the request fails with
-// WIRE_NO_LEADER. ERR_LIMIT: the sender has too many requests here. ERR_MEMORY.
+// the views in place; without one it copies them. With a `refusal`, the request fails with
+// that text and WIRE_NO_LEADER. ERR_LIMIT: the sender has too many requests here. ERR_MEMORY.
 int jobs_submit(struct jobs *jobs, const struct peer_numbered *numbered,
                 const struct produce_draft *draft, struct numbered_request *owner,
-                bool is_member) MUST_CHECK;
+                const char *refusal) MUST_CHECK;
 
 bool jobs_are_idle(const struct jobs *jobs); // every result was taken
 bool jobs_have_results(const struct jobs *jobs);

@@ -361,7 +361,7 @@ static void hand_over(struct router_link *link, struct numbered_request *request
     struct peer_numbered numbered = message_of(link, token);
     link->token_unsent = link->token_next;
     const struct produce_draft draft = {.name = request->name, .steps_count = request->steps_count};
-    if (jobs_submit(link->jobs, &numbered, &draft, request, true)) {
+    if (jobs_submit(link->jobs, &numbered, &draft, request, NULL)) {
         handed_release(link, handed);
         router_fail_because(router, request, WIRE_BUSY, TEXT_NO_MEMORY);
     }
@@ -680,7 +680,7 @@ void router_link_close(struct router_link *link)
 
 // Members may differ in their limit for the data of an event, so only the ceiling is checked here.
 static int receive_request(struct router_link *link, const struct peer_numbered *numbered,
-                           bool is_member, struct reason *reason)
+                           const char *refusal, struct reason *reason)
 {
     const struct produce_input input = {
         .events = numbered->events,
@@ -696,7 +696,7 @@ static int receive_request(struct router_link *link, const struct peer_numbered 
              : produce_check_numbered(service, &input, &numbered->conditions, &draft, reason))) {
         return ERR_INVALID;
     }
-    int err = jobs_submit(link->jobs, numbered, &draft, NULL, is_member);
+    int err = jobs_submit(link->jobs, numbered, &draft, NULL, refusal);
     if (err == ERR_LIMIT) {
         return reason_set(reason, ERR_INVALID, "too many numbered produces are under way");
     }
@@ -704,11 +704,11 @@ static int receive_request(struct router_link *link, const struct peer_numbered 
 }
 
 int router_link_receive(struct router_link *link, const struct peer_message *message,
-                        bool is_member, struct reason *reason)
+                        const char *refusal, struct reason *reason)
 {
     assert(message->kind == PEER_NUMBERED || message->kind == PEER_JUDGED);
     if (message->kind == PEER_NUMBERED) {
-        return receive_request(link, &message->numbered, is_member, reason);
+        return receive_request(link, &message->numbered, refusal, reason);
     }
     if (take_result(link, &message->judged)) {
         return reason_set(reason, ERR_INVALID,

@@ -83,9 +83,9 @@ struct router_link *router_link_new(struct router *router, uint64_t id); // NULL
 void router_link_close(struct router_link *link);
 
 // Takes a NUMBERED or a JUDGED. After an error the link must end: ERR_INVALID with a reason, or
-// ERR_MEMORY.
+// ERR_MEMORY. `refusal` is NULL, or a static text that says why a request is not taken.
 int router_link_receive(struct router_link *link, const struct peer_message *message,
-                        bool is_member, struct reason *reason) MUST_CHECK;
+                        const char *refusal, struct reason *reason) MUST_CHECK;
 
 bool router_link_has_message(const struct router_link *link);
 

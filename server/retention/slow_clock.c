@@ -83,7 +83,7 @@ static void drop_at(struct slow_clock *clock, uint32_t at)
     memmove(&clock->sources[at], &clock->sources[at + 1], rest * sizeof *clock->sources);
 }
 
-static void widen(struct misdating *kept, const struct misdating *other)
+static void widen_misdating(struct misdating *kept, const struct misdating *other)
 {
     kept->until_ms = later_ms(kept->until_ms, other->until_ms);
     kept->shift_ms = later_ms(kept->shift_ms, other->shift_ms);
@@ -111,7 +111,7 @@ static void make_room(struct slow_clock *clock)
         for (struct misdating *kept = clock->misdatings; kept < next; kept++) {
             if (is_same_kind(kept, next) && kept->after <= next->after &&
                 (kept->behind_ms != 0 || next->behind_ms == 0)) {
-                widen(kept, next);
+                widen_misdating(kept, next);
                 drop_at(clock, at);
                 return;
             }
@@ -284,7 +284,7 @@ static void add_step(struct slow_clock *clock, struct misdating step)
         }
     }
     uint32_t at = find_or_add(clock, step);
-    widen(&clock->misdatings[at], &step);
+    widen_misdating(&clock->misdatings[at], &step);
     mark_changed(clock, at);
 }
 

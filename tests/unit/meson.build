@@ -443,6 +443,7 @@ unit_tests += {
       'cluster/peer_frontend',
       'cluster/peer_tls',
       'cluster/reissue',
+      'cluster/send_window',
       'cluster/spare',
       'durable/forwards',
     ],

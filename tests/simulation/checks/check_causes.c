@@ -530,8 +530,10 @@ static enum exception find_exception(const struct machine *machine, struct event
     if ((chunk->given_up_by >> machine->index & 1) && event_id_compare(cause, effect) < 0) {
         return EXCEPTION_CAUSE_GIVEN_UP;
     }
-    if ((chunk->overtaken_at >> machine->index & 1) && event_id_compare(cause, effect) < 0 &&
-        history->produces[history_find(history, effect)->produce].machine == machine->index) {
+    // Another writer names the cause only through a relayed job, if it has overtaken that too.
+    unsigned writer = history->produces[history_find(history, effect)->produce].machine;
+    if ((chunk->overtaken_at >> machine->index & 1) && (chunk->overtaken_at >> writer & 1) &&
+        event_id_compare(cause, effect) < 0) {
         return EXCEPTION_CAUSE_ONLY_RELAYED;
     }
     return EXCEPTIONS_COUNT;

@@ -29,7 +29,8 @@ static const double CROSSINGS_AIM = 1.5;
 int64_t gap_bound_ms(enum probe_kind kind, struct hardship hardship)
 {
     if (kind == PROBE_WORKER && hardship.has_outsiders) {
-        return BACKLOG_MS + 2 * MAX(TARGET_MS, hardship.frame_ms);
+        return BACKLOG_MS + 2 * MAX(TARGET_MS, hardship.frame_ms) +
+               (hardship.has_cut_outsider ? SILENT_LINK_MS : 0);
     }
     if (!probe_kind_needs_leader(kind) || !hardship.has_lost_leader) {
         return TARGET_MS + MAX(hardship.is_drawn ? hardship.frame_ms : 0,

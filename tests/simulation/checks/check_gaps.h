@@ -12,12 +12,13 @@ struct gaps {
 
 // What a well-connected majority had to bear during one gap.
 struct hardship {
-    bool has_lost_leader; // the leader was not one of them at some time
-    bool has_cut_leader;  // it was also cut off or stopped, which is a second fault
-    bool has_outsiders;   // so a coordinator may be far or absent
-    bool has_lost_job;    // a member had relayed a job whose writer was then cut off
-    bool is_drawn;        // the target holds for the recipes; slower lines may cost a frame more
-    int64_t frame_ms;     // for which a message of a far member may wait behind a backlog's frame
+    bool has_lost_leader;  // the leader was not one of them at some time
+    bool has_cut_leader;   // it was also cut off or stopped, which is a second fault
+    bool has_outsiders;    // so a coordinator may be far or absent
+    bool has_cut_outsider; // one of them was also cut off or stopped, which is a second fault
+    bool has_lost_job;     // a member had relayed a job whose writer was then cut off
+    bool is_drawn;         // the target holds for the recipes; slower lines may cost a frame more
+    int64_t frame_ms;      // for which a message of a far member may wait behind a backlog's frame
 };
 
 int64_t gap_bound_ms(enum probe_kind kind, struct hardship hardship);

@@ -69,6 +69,7 @@ struct course {
     int64_t leader_lost_ms;      // the last time at which it was not well-connected
     int64_t leader_cut_ms;       // the last time at which that member was cut off or absent
     int64_t outsiders_ms;        // the last time at which any member was not
+    int64_t outsider_cut_ms;     // the last time at which a far member was cut off or absent
     int64_t job_lost_ms;         // the last time at which a cut kept a relayed job's event away
     uint64_t skipped[SEATS_MAX]; // causes, in this life of the machine
     struct gap worst[SEATS_MAX][PROBES_MEASURED]; // by their share of the bound
@@ -534,6 +535,7 @@ static void note_gap(struct course *course, unsigned seat, enum probe_kind kind,
     int64_t began_ms = gap.ended_ms - gap.ms - POLL_MS;
     hardship.has_lost_leader = course->leader_lost_ms >= began_ms;
     hardship.has_cut_leader = course->leader_cut_ms >= began_ms;
+    hardship.has_cut_outsider = course->outsider_cut_ms >= began_ms;
     hardship.has_lost_job = course->job_lost_ms >= began_ms;
     hardship.has_outsiders = course->outsiders_ms >= began_ms;
     gap.bound_ms = gap_bound_ms(kind, hardship);
@@ -566,6 +568,10 @@ static void watch_gaps(struct course *course)
     for (unsigned seat = 0; seat < layout->seats_count; seat++) {
         if (seats_have(layout->near, seat) && has_lost_job(course, seat)) {
             course->job_lost_ms = course->now_ms;
+        }
+        if (!seats_have(layout->near, seat) &&
+            (seats_have(find_absent(course), seat) || find_cut_off(course, seat) != 0)) {
+            course->outsider_cut_ms = course->now_ms;
         }
         for (enum probe_kind kind = 0; seats_have(layout->near, seat) && kind < PROBES_MEASURED;
              kind++) {
@@ -675,6 +681,7 @@ void sites_run(struct world *world, struct gaps *gaps_out, struct account *accou
                             .gaps = gaps_out,
                             .leader_lost_ms = INT64_MIN,
                             .leader_cut_ms = INT64_MIN,
+                            .outsider_cut_ms = INT64_MIN,
                             .job_lost_ms = INT64_MIN,
                             .outsiders_ms = INT64_MIN};
     layout_draw(&world->options, &course.layout);

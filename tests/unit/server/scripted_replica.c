@@ -339,6 +339,16 @@ bool replica_fetches_slowly(const struct replica *replica)
     return false;
 }
 
+bool replica_sees_slow_line(const struct replica *replica)
+{
+    return false;
+}
+
+uint32_t replica_links_count_of(const struct replica *replica, uint64_t link)
+{
+    return LINKS_MAX;
+}
+
 bool replica_is_restoring(const struct replica *replica)
 {
     return false;
