@@ -46,8 +46,7 @@ static const char NO_TLS[] = "the client uses TLS: set tls_certificate_file and 
 struct resumed_request {
     uint64_t id; // 0: none
     struct piece_key key;
-    uint32_t offset;     // of the next piece
-    struct buffer whole; // after the last piece, until the session takes it
+    uint32_t offset; // of the next piece
 };
 
 struct native {
@@ -122,7 +121,6 @@ static void native_close(struct frontend *frontend)
     session_close(native->session);
     token_place_leave(&frontend->place);
     output_deinit(&native->output);
-    buffer_deinit(&native->resumed.whole);
     free(native);
 }
 
@@ -432,10 +430,9 @@ static int take_resume(struct native *native, const struct piece_message *piece,
                                     "this node has no room for pieces: send the whole request");
 }
 
-static int take_resumed(struct native *native, struct instant now)
+static int take_resumed(struct native *native, struct bytes message, struct instant now)
 {
     struct resumed_request *resumed = &native->resumed;
-    struct bytes message = buffer_bytes(&resumed->whole);
     const struct hash128 hash = hash128(message);
     struct request request;
     struct reason reason;
@@ -447,36 +444,39 @@ static int take_resumed(struct native *native, struct instant now)
     request.id = resumed->id;
     int outcome = take_request(native, &request, now);
     if (outcome != SESSION_SATURATED) {
-        buffer_deinit(&resumed->whole);
         resumed->id = 0;
     }
     return outcome;
 }
 
-// A last piece that finds the session saturated comes again.
+// A last piece that finds the session saturated comes again. The table keeps the others meanwhile,
+// so that they stay within its bound.
 static int take_piece(struct native *native, const struct piece_message *piece, struct instant now)
 {
     struct resumed_request *resumed = &native->resumed;
-    if (resumed->whole.data) {
-        return take_resumed(native, now);
-    }
     if (piece->kind == PIECE_RESUME && piece->length > 0) {
         return take_resume(native, piece, now);
     }
-    if (piece->kind != PIECE_BYTES || piece->id != resumed->id ||
+    if (piece->kind != PIECE_BYTES || resumed->id == 0 || piece->id != resumed->id ||
         piece->bytes.length > resumed->key.length - resumed->offset) {
         return end_with(native, piece->id, WIRE_MALFORMED, ERR_INVALID,
                         "a piece belongs to no request that was announced");
     }
+    struct buffer whole = {0};
     if (piece_table_add(native->pieces, &resumed->key, resumed->offset, piece->bytes, now,
-                        &resumed->whole) != 0) {
+                        &whole) != 0) {
         return end_with(native, 0, WIRE_BUSY, ERR_BUSY, "the earlier pieces of a request are gone");
     }
-    resumed->offset += (uint32_t)piece->bytes.length;
-    if (resumed->whole.data) {
-        return take_resumed(native, now);
+    if (!whole.data) {
+        resumed->offset += (uint32_t)piece->bytes.length;
+        return native->output.bytes == 0 ? tell_held(native) : 0;
     }
-    return native->output.bytes == 0 ? tell_held(native) : 0;
+    int outcome = take_resumed(native, buffer_bytes(&whole), now);
+    if (outcome == SESSION_SATURATED) {
+        piece_table_take_back(native->pieces, &resumed->key, resumed->offset, now, &whole);
+    }
+    buffer_deinit(&whole);
+    return outcome;
 }
 
 // 0, SESSION_SATURATED: not taken; negative: the connection ends.

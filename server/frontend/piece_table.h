@@ -29,7 +29,8 @@ struct piece_table *piece_table_new(size_t bytes_max);
 void piece_table_free(struct piece_table *table);
 
 // Finds the request, or makes room for all of it, and tells how many of its bytes are held: always
-// fewer than its length, which is not 0. ERR_BUSY: there is no room.
+// fewer than its length, which is not 0. Tokens with a larger share give way. ERR_BUSY: there is no
+// room.
 int piece_table_resume(struct piece_table *table, const struct piece_key *key, struct instant now,
                        uint32_t *held_out) MUST_CHECK;
 
@@ -38,3 +39,8 @@ int piece_table_resume(struct piece_table *table, const struct piece_key *key, s
 // before them.
 int piece_table_add(struct piece_table *table, const struct piece_key *key, uint32_t offset,
                     struct bytes bytes, struct instant now, struct buffer *whole) MUST_CHECK;
+
+// Takes back a whole request that has to wait, with its first `held` bytes, and empties `whole`.
+// Without room, the request is lost.
+void piece_table_take_back(struct piece_table *table, const struct piece_key *key, uint32_t held,
+                           struct instant now, struct buffer *whole);

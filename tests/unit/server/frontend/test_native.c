@@ -481,6 +481,22 @@ START_TEST(the_token_in_hello_counts)
 }
 END_TEST
 
+static void reopen_with(const struct native_settings *settings)
+{
+    const struct frontend_config config = {
+        .service = fixture.service, .settings = settings, .owner = &client};
+    client.frontend->ops->close(client.frontend);
+    ck_assert_int_eq(FRONTEND_NATIVE.open(&config, &client.frontend), 0);
+}
+
+static void send_piece(const struct piece_message *piece)
+{
+    struct buffer frame = {0};
+    ck_assert_int_eq(piece_encode(piece, &frame), 0);
+    native_feed(&client, buffer_bytes(&frame));
+    buffer_deinit(&frame);
+}
+
 // The token may read in the first run, and produce in the second.
 START_TEST(only_a_writer_gets_room_for_pieces)
 {
@@ -493,27 +509,56 @@ START_TEST(only_a_writer_gets_room_for_pieces)
     give_access(fixture.node, true, false, &token, 1);
     node_settle(&fixture);
     struct native_settings settings = {piece_table_new(100)};
-    const struct frontend_config config = {
-        .service = fixture.service, .settings = &settings, .owner = &client};
-    client.frontend->ops->close(client.frontend);
-    ck_assert_int_eq(FRONTEND_NATIVE.open(&config, &client.frontend), 0);
+    reopen_with(&settings);
     struct request hello = {.kind = REQUEST_HELLO, .id = 1};
     hello.hello = (struct request_hello){
         .version_min = 1, .version_max = 1, .token = bytes_of(bytes, sizeof bytes)};
     native_request(&client, &hello);
     native_expect(&client, REPLY_HELLO, 1);
 
-    struct buffer frame = {0};
-    ck_assert_int_eq(piece_encode(&(struct piece_message){PIECE_RESUME, 2, .length = 100}, &frame),
-                     0);
-    native_feed(&client, buffer_bytes(&frame));
+    send_piece(&(struct piece_message){PIECE_RESUME, 2, .length = 100});
     uint32_t held;
-    const struct piece_key other = {.length = 1};
+    const struct piece_key other = {.token = hash128(hello.hello.token), .length = 1};
     ck_assert_int_eq(piece_table_resume(settings.pieces, &other, fixture.now, &held),
                      _i == 0 ? 0 : ERR_BUSY);
     if (_i == 0) {
         native_expect(&client, REPLY_ERROR, 2);
     }
+    end();
+    piece_table_free(settings.pieces);
+}
+END_TEST
+
+START_TEST(a_complete_request_keeps_its_room_until_the_session_takes_it)
+{
+    struct buffer events = {0};
+    struct buffer frame = {0};
+    struct request request = {.kind = REQUEST_NUMBERED, .id = 1};
+    request.numbered.events = produce_request(1, &events, 1, 100).produce.events;
+    request.numbered.events_count = 1;
+    request.numbered.conditions.expect = EXPECT_ANY;
+    ck_assert_int_eq(request_encode(&request, &frame), 0);
+    const struct bytes message =
+        bytes_of(frame.data + FRAME_HEADER_LENGTH, frame.length - FRAME_HEADER_LENGTH);
+    struct native_settings settings = {piece_table_new(message.length)};
+    begin(NULL);
+    reopen_with(&settings);
+    native_hello(&client);
+    send_piece(
+        &(struct piece_message){PIECE_RESUME, 2, hash128(message), (uint32_t)message.length});
+    for (uint64_t id = 3; client.unfed.length == 0; id++) {
+        native_request(&client, &(struct request){.kind = REQUEST_PING, .id = id});
+    }
+    buffer_clear(&client.unfed); // the ping that has found the session saturated
+    send_piece(&(struct piece_message){PIECE_BYTES, 2, .bytes = message});
+    ck_assert_uint_gt(client.unfed.length, 0);
+    uint32_t held;
+    const struct piece_key other = {.token = hash128(bytes_of_text("")), .length = 1};
+    ck_assert_int_eq(piece_table_resume(settings.pieces, &other, fixture.now, &held), ERR_BUSY);
+    native_run(&client);
+    ck_assert(client.ended == 0 && client.unfed.length == 0);
+    ck_assert_int_eq(piece_table_resume(settings.pieces, &other, fixture.now, &held), 0);
+    buffer_deinit(&events);
     buffer_deinit(&frame);
     end();
     piece_table_free(settings.pieces);
@@ -538,6 +583,7 @@ int main(void)
     suite_add(suite, who_may_do_nothing_does_not_learn_what_there_is);
     suite_add(suite, the_token_in_hello_counts);
     suite_add_loop(suite, only_a_writer_gets_room_for_pieces, 0, 2);
+    suite_add(suite, a_complete_request_keeps_its_room_until_the_session_takes_it);
     suite_add(suite, who_may_do_nothing_is_told_and_sent_away);
     suite_add(suite, a_client_that_loses_its_access_still_gets_answers);
     return check_main(suite);
