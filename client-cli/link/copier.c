@@ -126,6 +126,7 @@ void copier_fail(struct copier *copier, int status, const char *text, struct ins
     copier->fails_since = copier->has_failed ? copier->fails_since : now;
     copier->failed_at = now;
     copier->has_failed = true;
+    copier->is_refused = false;
     copier_carry_over(copier, instant_add(now, link_pace_next_pause(&copier->pace, max)));
 }
 
@@ -144,6 +145,7 @@ void copier_refuse(struct copier *copier, struct instant now, const char *format
         utf8_clean(copier->next.stuck);
     }
     copier_fail(copier, STATUS_FAILURE, text, now);
+    copier->is_refused = true;
 }
 
 // --- The next step -----------------------------------------------------------------------------

@@ -155,6 +155,7 @@ struct copier {
     struct instant subscribed_at;  // INSTANT_NEVER: there is no subscription
     bool has_failed;               // since the link last worked
     char failure[LINK_STUCK_SIZE]; // the last of those failures
+    bool is_refused;               // its cause is the state of a cluster, and not a bad line
     struct instant failed_at;      // when that was
     struct instant fails_since;    // the first of them without progress before it
     struct said said;              // since then

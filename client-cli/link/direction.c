@@ -338,6 +338,7 @@ static int collect_notices(struct direction *direction)
         copier_on_target_lost(copier, clock_now());
         return 0;
     }
+    direction->excuse.version = copier->version;
     direction_report_send(&direction->report, direction->source.weir);
     struct instant check_at = instant_earlier(
         instant_add(clock_now(), duration_ms(TARGET_CHECK_MS)), direction->report.due);

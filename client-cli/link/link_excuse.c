@@ -16,13 +16,15 @@
 enum { PATIENCE_MS = 15000 }; // as for the reports to a source
 
 static bool is_due(const struct link_excuse *excuse, const struct copier *copier,
-                   const struct link_position *position, const struct weir_event *event)
+                   const struct link_position *position, const struct weir_event *event,
+                   const char *failure)
 {
     uint64_t now_ms = moment_now_ms();
     uint64_t age_ms = now_ms > event->timestamp_ms ? now_ms - event->timestamp_ms : 0;
     bool is_late = age_ms >= position->heartbeat_ms;
     if (event->number == excuse->version || strcmp(position->run, copier->next.run) == 0) {
-        return is_late || !position->stuck[0];
+        return is_late || !position->stuck[0] ||
+               (copier->is_refused && strcmp(position->stuck, failure) != 0);
     }
     uint64_t patience_ms = (uint64_t)copier_interval(copier, PATIENCE_MS).ns / 1000000;
     return is_late && age_ms - position->heartbeat_ms >= patience_ms;
@@ -59,12 +61,14 @@ static void repeat_position(struct link_excuse *excuse, struct copier *copier,
     struct link_position position = {0};
     struct reason ignored;
     uint64_t version = event->number;
+    char failure[LINK_STUCK_SIZE];
+    memcpy(failure, copier->failure, sizeof failure);
+    utf8_clean(failure);
     if (link_position_parse(bytes_from(event->data), &position, &ignored) == 0 &&
-        is_due(excuse, copier, &position, event)) {
+        is_due(excuse, copier, &position, event, failure)) {
         position.run[0] = '\0';
         position.heartbeat_ms = (uint64_t)copier->config.heartbeat.ns / 1000000;
-        memcpy(position.stuck, copier->failure, sizeof position.stuck);
-        utf8_clean(position.stuck);
+        memcpy(position.stuck, failure, sizeof position.stuck);
         if (store_position(target, copier->name, &position, version)) {
             excuse->version = version + 1;
         }
@@ -81,7 +85,11 @@ void link_excuse_offer(struct link_excuse *excuse, struct copier *copier, struct
     struct instant due = instant_add(copier->fails_since, copier_interval(copier, PATIENCE_MS));
     bool is_new = copier->failed_at.ns != excuse->failed_at.ns;
     excuse->failed_at = copier->failed_at;
-    if (!is_new || copier->config.is_target_remote || !instant_reached(due, copier->failed_at)) {
+    if (!is_new || copier->config.is_target_remote) {
+        return;
+    }
+    if (!copier->is_refused && !instant_reached(due, copier->failed_at)) {
+        copier->until = instant_earlier(copier->until, due);
         return;
     }
     uint64_t version = 0;
