@@ -47,10 +47,11 @@ struct copier_config {
     struct link_copy_rules rules;
     const char *const *patterns;
     size_t patterns_count;
-    const char *start; // for messages: "the beginning"
-    bool is_reset;     // write one position with the present options, and stop
-    bool has_start;    // a reset replaces the cursor
-    bool only_reviews; // a reset stops before it writes
+    const char *start;  // for messages: "the beginning"
+    bool is_reset;      // write one position with the present options, and stop
+    bool has_start;     // a reset replaces the cursor
+    bool starts_at_end; // so its cursor is certainly one of the source
+    bool only_reviews;  // a reset stops before it writes
     enum copier_older older;
     bool skips_misfits;
     bool fails_on_gone;
@@ -111,7 +112,9 @@ struct copier_carry {
 struct copier_halt {
     char *cursor;                   // NULL: none, or the bookmark records the halt
     bool is_recorded;               // so nothing is copied before the bookmark has been read
+    bool is_of_start;               // the link has never run
     char text[LINK_STUCK_SIZE * 2]; // for people
+    uint64_t lagged_ms;             // UTC: when a node first lacked the start of a first run; or 0
 };
 
 struct copier_bookmark {

@@ -165,11 +165,12 @@ static const char *judged_cursor(const struct copier *copier)
 }
 
 // `halt.text` has the reason. Without memory for the cursor, only the bookmark records the halt.
-static void halt_link(struct copier *copier, bool may_record, struct instant now)
+static void halt_link(struct copier *copier, struct instant now)
 {
     (void)!copier_set_text(&copier->halt.cursor, judged_cursor(copier));
     bool has_run = copier->version > 0 || copier->next.earlier.count > 0;
-    if (may_record && has_run && !copier_review_has_new_start(copier)) {
+    copier->halt.is_of_start = !has_run;
+    if (has_run && !copier_review_has_new_start(copier)) {
         copier->step = COPIER_HALT_BOOKMARK;
     } else {
         copier_refuse(copier, now, "%s", copier->halt.text);
@@ -178,20 +179,19 @@ static void halt_link(struct copier *copier, bool may_record, struct instant now
 
 // Another node may have the events, or be the actor's own. But the actor may also be down for days,
 // so after a while a stored position goes on with the other actors, and only the bookmark waits.
-// A new start is refused if the actor is linked: it would pass that start while the link retries.
+// A new start waits for its events. The review notices if they are only issued meanwhile.
 static bool accept_lag(struct copier *copier, const struct position_finding *finding,
                        struct instant now)
 {
     bool is_new_start = copier->step == COPIER_REVIEW || copier->config.is_reset;
     bool is_chosen = copier->config.is_reset || (copier->config.has_start && copier->version == 0);
     if (is_new_start && is_chosen && finding->is_linked) {
-        message_format(
-            copier->halt.text, sizeof copier->halt.text,
-            "nothing was stored: %s, although that actor is connected. If the cursor is "
-            "from before a wipe, use --from beginning. Otherwise start again, or name the "
-            "node of actor %u",
-            finding->cause.text, finding->actor);
-        halt_link(copier, false, now);
+        copier_refuse(copier, now,
+                      "nothing was stored: %s, although that actor is connected. If the cursor is "
+                      "from before a wipe, use --from beginning. Otherwise %s, or name the node of "
+                      "actor %u",
+                      finding->cause.text, copier->config.is_reset ? "try again" : "wait",
+                      finding->actor);
         return false;
     }
     if (copier->lags_since.ns == INSTANT_NEVER.ns) {
@@ -213,7 +213,7 @@ bool copier_accepts_finding(struct copier *copier, const struct position_finding
 {
     copier->lag[0] = '\0';
     if (copier->halt.cursor && strcmp(copier->halt.cursor, judged_cursor(copier)) == 0) {
-        halt_link(copier, true, now);
+        halt_link(copier, now);
         return false;
     }
     if (finding->verdict == POSITION_REACHED) {
@@ -229,6 +229,6 @@ bool copier_accepts_finding(struct copier *copier, const struct position_finding
     message_format(copier->halt.text, sizeof copier->halt.text,
                    "the link is ahead of its source, and would skip new events: %s. " ADVICE_AHEAD,
                    finding->cause.text);
-    halt_link(copier, true, now);
+    halt_link(copier, now);
     return false;
 }

@@ -218,6 +218,9 @@ static int take_position(struct copier *copier, const struct weir_event *event,
                       copier->name, reason.text);
         return 0;
     }
+    if (copier->halt.is_of_start) { // a reset has decided, perhaps for the same cursor
+        copier_halt_clear(copier);
+    }
     const char *run = copier->stored.run;
     if (copier->conflicts > 0 && !copier->config.is_reset && run[0] &&
         strcmp(run, copier->next.run) != 0) {

@@ -507,6 +507,7 @@ int direction_run(const struct direction_config *config)
              config->copier.rules.name);
     struct copier_config copier = config->copier;
     copier.is_target_remote = config->target->is_remote;
+    copier.starts_at_end = config->subscribe.start == WEIR_START_END;
     copier.seed = seed;
     copier.say = direction_voice_say;
     copier.confirm = direction_voice_confirm;

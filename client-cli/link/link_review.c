@@ -3,9 +3,11 @@
 
 #include "client-cli/link/link_review.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/common/views.h"
 #include "client-cli/follow/link_scan.h"
 #include "client-cli/link/copier_state.h"
@@ -174,16 +176,66 @@ static int find_start(struct link_end *source, struct copier *copier,
     return outcome;
 }
 
+struct overtaking {
+    const struct copier *copier;
+    struct position_finding *finding;
+};
+
+static bool visit_young(void *context, const struct weir_event *event)
+{
+    const struct overtaking *overtaking = context;
+    const struct version_vector *start = &overtaking->copier->review.start;
+    if (event->timestamp_ms < overtaking->copier->halt.lagged_ms ||
+        !version_vector_covers(start, id_from(event->id))) {
+        return event->id.counter <= version_vector_highest(start);
+    }
+    *overtaking->finding =
+        (struct position_finding){.verdict = POSITION_AHEAD, .actor = event->id.actor};
+    reason_set(&overtaking->finding->cause, 0,
+               "the start covers event %" PRIu64 ".%u, which was stored after the link began",
+               event->id.counter, event->id.actor);
+    return false;
+}
+
+// A node reaches a start when it catches up, but also when the cursor is from before a wipe, and
+// the actor issues those ids again. Only in that case does the start cover events that are younger
+// than the link. Any event that the token may read can show that, so the scan has no patterns.
+static int recheck_start(struct link_end *source, const struct copier *copier,
+                         struct position_finding *finding_out)
+{
+    int outcome = link_end_check_position(source, copier->next.cursor, finding_out);
+    if (outcome != 0 || finding_out->verdict != POSITION_REACHED) {
+        return outcome;
+    }
+    const struct weir_subscribe_options options = {.start = WEIR_START_TIME,
+                                                   .start_time_ms = copier->halt.lagged_ms};
+    return link_scan_events(source, options, visit_young,
+                            &(struct overtaking){copier, finding_out});
+}
+
+// The first check is brief, so that the link soon says why it waits.
 static int check_start(struct link_end *source, struct copier *copier)
 {
     struct position_finding finding;
     struct reason reason = {0};
-    int outcome = position_check_briefly(source->weir, copier->next.cursor, &finding, &reason);
-    outcome = link_end_take(source, outcome, &reason);
-    if (outcome == 0) {
-        (void)copier_accepts_finding(copier, &finding, clock_now());
+    bool is_given = copier->config.has_start && !copier->config.starts_at_end &&
+                    copier->next.earlier.count == 0;
+    bool has_lagged = is_given && copier->halt.lagged_ms != 0;
+    int outcome;
+    if (has_lagged && !copier->halt.cursor) {
+        outcome = recheck_start(source, copier, &finding);
+    } else {
+        outcome = position_check_briefly(source->weir, copier->next.cursor, &finding, &reason);
+        outcome = link_end_take(source, outcome, &reason);
     }
-    return outcome;
+    if (outcome != 0) {
+        return outcome;
+    }
+    if (is_given && !has_lagged && finding.verdict == POSITION_NODE_LAGS) {
+        copier->halt.lagged_ms = moment_now_ms();
+    }
+    (void)copier_accepts_finding(copier, &finding, clock_now());
+    return 0;
 }
 
 int link_review(struct link_end *source, struct link_end *target, struct copier *copier,
