@@ -164,6 +164,7 @@ cli_library = static_library(
     'link/link_copy.c',
     'link/link_coverage.c',
     'link/link_excuse.c',
+    'link/link_history.c',
     'link/link_list.c',
     'link/link_pace.c',
     'link/link_position.c',

@@ -574,6 +574,7 @@ static int on_stored(struct copier *copier, uint64_t version, struct instant now
     link_position_deinit(&copier->stored);
     copier->stored = copier->next;
     copier->stored.earlier = (struct link_coverage){0};
+    copier->stored.history = (struct link_history){0};
     snprintf(copier->stored.stuck, sizeof copier->stored.stuck, "%s", stuck_text(copier, false));
     memcpy(copier->stored.partial, partial_text(copier), sizeof copier->stored.partial);
     copier->stored.cursor = copier->sent_cursor;

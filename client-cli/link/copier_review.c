@@ -51,6 +51,7 @@ int copier_review_begin(struct copier *copier)
         .is_confirmed = review->is_confirmed,
     };
     copier->step = COPIER_REVIEW;
+    link_history_deinit(&copier->next.history); // it holds only for the former start and patterns
     bool has_new_pattern = false;
     for (size_t i = 0; i < copier->config.patterns_count; i++) {
         const char *pattern = copier->config.patterns[i];

@@ -8,7 +8,6 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/views.h"
 #include "client-cli/link/copier_state.h"
-#include "proto/model/resume_cursor.h"
 
 enum { STANDBY_MS = 30000, STANDBY_READS = 3, RESET_CONFLICTS_MAX = 10 };
 
@@ -74,8 +73,8 @@ static void refuse_source(struct copier *copier, struct instant now)
         "the position at the target belongs to the cluster %s, but the source is %s. Each link "
         "needs a name of its own; check the addresses. During a restore, just "
         "wait. Only if the source was wiped or replaced for good, " ADVICE_FROM
-        ". After a second restore from an old backup, give --from the cursor in `weir link "
-        "list --output json' at the target",
+        ". After a restore from a backup that is older than the link's start or its last reset, "
+        "--from can be the cursor in `weir link list --output json' at the target",
         copier->stored.source, copier->next.source);
 }
 
@@ -85,7 +84,8 @@ static bool check_stored(struct copier *copier, struct instant now)
 {
     const struct link_position *stored = &copier->stored;
     const struct link_position *own = &copier->next;
-    bool is_foreign = !copier_cluster_is_or_was(&copier->source, stored->source);
+    bool is_foreign = !copier_cluster_is_or_was(&copier->source, stored->source) &&
+                      !link_history_leads_to(&stored->history, &copier->source);
     bool awaits_seals =
         copier->source.may_lack_seals && strcmp(copier->source.id, stored->source) != 0;
     if ((is_foreign && copier->source.may_lack_former) || awaits_seals) {
@@ -131,6 +131,9 @@ static int inherit_stored(struct copier *copier)
     link_coverage_deinit(&copier->next.earlier);
     copier->next.earlier = stored->earlier;
     stored->earlier = (struct link_coverage){0};
+    link_history_deinit(&copier->next.history);
+    copier->next.history = stored->history;
+    stored->history = (struct link_history){0};
     copier->next.report = stored->report;
     return copier->config.is_reset
                ? copier_review_remember(copier, stored->patterns, stored->cursor)
@@ -142,23 +145,13 @@ static int inherit_stored(struct copier *copier)
 static int cut_stored(struct copier *copier)
 {
     struct link_position *stored = &copier->stored;
-    const char *seals = NULL;
-    for (size_t i = 0; i < copier->source.former_count; i++) {
-        if (strcmp(copier->source.former[i], stored->source) == 0) {
-            seals = copier->source.seals[i];
-        }
-    }
-    if (!seals) {
+    if (!copier->source.seals[0]) {
+        link_history_deinit(&stored->history);
         return 0;
     }
-    struct buffer cut = {0};
     bool was_covered;
-    int err =
-        resume_cursor_cut(bytes_of_text(stored->cursor), bytes_of_text(seals), &cut, &was_covered);
-    if (err == 0) {
-        err = copier_set_text(&stored->cursor, (const char *)cut.data);
-    }
-    buffer_deinit(&cut);
+    int err = link_history_follow(&stored->history, stored->source, &copier->source,
+                                  &stored->cursor, &was_covered);
     if (err != 0) {
         return err;
     }
@@ -167,7 +160,12 @@ static int cut_stored(struct copier *copier)
                         "the position is ahead of that backup: the target may have copies of "
                         "events that the source has lost");
     }
-    return link_coverage_cut(&stored->earlier, seals);
+    if (stored->earlier.count == 0) {
+        return 0;
+    }
+    link_history_deinit(&stored->history); // it has only one cursor for all patterns
+    const char *seals = link_history_find_seals(&copier->source, stored->source);
+    return link_coverage_cut(&stored->earlier, seals ? seals : "@");
 }
 
 static int go_on_from_stored(struct copier *copier, uint64_t age_ms, struct instant now)

@@ -30,6 +30,7 @@ void link_position_deinit(struct link_position *position)
     free(position->cursor);
     free(position->patterns);
     link_coverage_deinit(&position->earlier);
+    link_history_deinit(&position->history);
     *position = (struct link_position){0};
 }
 
@@ -114,6 +115,9 @@ static int read_member(void *context, struct bytes name, struct bytes value)
     }
     if (bytes_equal(name, bytes_of_text("earlier"))) {
         return read_earlier(value, &position->earlier, reader->reason);
+    }
+    if (bytes_equal(name, bytes_of_text("former_sources"))) {
+        return link_history_read(&position->history, value, reader->reason);
     }
     if (bytes_equal(name, bytes_of_text("source"))) {
         return read_text(value, position->source, sizeof position->source, reader->reason);
@@ -253,6 +257,7 @@ void link_position_write(const struct link_position *position, struct json_write
         json_write_format(to, ",\"heartbeat_ms\":%" PRIu64, position->heartbeat_ms);
     }
     write_earlier(&position->earlier, to);
+    link_history_write(&position->history, to);
     json_write(to, "}");
     free(former_cursor);
 }

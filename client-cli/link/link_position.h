@@ -4,6 +4,7 @@
 
 #include "client-cli/follow/link_cluster.h"
 #include "client-cli/link/link_coverage.h"
+#include "client-cli/link/link_history.h"
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"
 #include "proto/text/json_writer.h"
@@ -45,7 +46,8 @@ struct link_position {
     // The events of former patterns that are copied. They may lie after `cursor`, and the link then
     // is catching up with the older events of its new patterns.
     struct link_coverage earlier;
-    bool is_catching_up; // set by link_position_parse, and not written
+    bool is_catching_up;         // set by link_position_parse, and not written
+    struct link_history history; // since the first run or the last reset; empty with `earlier`
 };
 
 void link_position_deinit(struct link_position *position);

@@ -230,8 +230,6 @@ def a_link_goes_on_after_a_restore_of_its_source(folder):
     end(process)
     restore(site, backup)
     site.produce("/sales/a", "four")
-    expect_wait(link(site, hub, *SALES), "a second restore")
-    reset_to(site, hub, position(hub)["cursor"], *SALES)
     link(site, hub, *SALES)
     wait_for(hub, "/shop/**", ["one", "two", "three", "four"])
 

@@ -24,6 +24,7 @@ from harness.link_tools import (
     restore,
     start,
     wait_for,
+    wait_for_state,
 )
 from harness.small_disk import fill_with_file, small_disk
 from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
@@ -134,12 +135,40 @@ def the_hub_is_lost_replaced_by_an_empty_one_and_restored(folder: str) -> None:
         shop.exchange(empty)
 
         restore(empty, backup)  # the position names a cluster that this backup never knew
-        shop.lead_to(empty.port)
-        shop.expect_reason("receive", "link.shop.in", "belongs to the cluster")
-        wait_for(empty, "/shop/**", shop.sold)
-        reset_to(shop.site, empty, "end", *PRICES)
         shop.exchange(empty)
         end(shop.process)
+
+
+@test
+def a_backup_from_before_the_link_needs_a_reset_but_no_restart(folder: str) -> None:
+    hub, backup = start(folder, "hub"), os.path.join(folder, "backup")
+    hub.produce("/other", "x")
+    hub.weir("backup", backup)
+    with contextlib.closing(FaultProxy()) as line:
+        shop = Shop(folder, line, hub)
+        restore(hub, backup)
+        shop.lead_to(hub.port)
+        shop.expect_reason("send", "link.shop", "has no position of it")
+        reset_to(shop.site, hub, "beginning", *SALES)
+        shop.exchange(hub)
+        end(shop.process)
+
+
+@test
+def a_receiving_link_is_stuck_from_its_first_look_at_an_emptied_hub(folder: str) -> None:
+    """The process has not written the position, and it sees the empty hub only once."""
+    site, hub, empty = start(folder, "site"), start(folder, "hub"), start(folder, "empty")
+    reset_to(site, hub, "beginning", *PRICES, "--heartbeat", "1h")
+    hub.weir("subscriptions", "delete", "link.shop", "--yes")
+    with contextlib.closing(FaultProxy()) as line:
+        process = link(site, [line.add("hub")], *PRICES, "--heartbeat", "1h")
+        line.set_target("hub", hub.port)
+        wait_until(lambda: bookmark(hub), "the bookmark", SECONDS)
+        line.set_target("hub", empty.port)
+        line.cut_all()
+        process.stderr.wait_line("belongs to the cluster", SECONDS)
+        line.part([None], ["hub"])
+        wait_for_state(site, "stuck", "belongs to the cluster")
 
 
 @test
@@ -203,27 +232,44 @@ def restart_beyond(node: Member, counter: int) -> int:
             return reached
 
 
+def return_from_copy(folder: str, shop: Shop, hub: Member) -> Member:
+    """Leads the link to an old copy of the hub's disk, which then passes the position."""
+    shop.line.part([None], ["hub"])
+    hub.stop(SECONDS)
+    old = Member(os.path.join(folder, "old"))
+    shutil.copytree(hub.data, old.data, ignore=shutil.ignore_patterns("*.sock"))
+    old_counter = restart_beyond(old, 0)
+    hub_counter = restart_beyond(hub, old_counter + 1000)
+    shop.line.rejoin()
+    shop.exchange(hub)
+    old.produce("/prices/a", "below the position")
+    shop.lead_to(old.port)
+    shop.expect_reason("receive", "link.shop.in", "ahead of its source")
+    restart_beyond(old, hub_counter + 1000)
+    old.produce("/prices/a", "above the position")
+    shop.expect_reason("receive", "link.shop.in", "has found its position ahead")
+    expect(data(shop.site, "/prices/**") == shop.priced, "the link has skipped an event")
+    return old
+
+
 @test
 def the_hub_returns_from_a_copy_of_its_disk_and_passes_the_position(folder: str) -> None:
     hub = start(folder, "hub")
     with contextlib.closing(FaultProxy()) as line:
         shop = Shop(folder, line, hub)
-        shop.line.part([None], ["hub"])
-        hub.stop(SECONDS)
-        old = Member(os.path.join(folder, "old"))
-        shutil.copytree(hub.data, old.data, ignore=shutil.ignore_patterns("*.sock"))
-        old_counter = restart_beyond(old, 0)
-        hub_counter = restart_beyond(hub, old_counter + 1000)
-        shop.line.rejoin()
+        return_from_copy(folder, shop, hub)
         shop.exchange(hub)
-        old.produce("/prices/a", "below the position")
-        shop.lead_to(old.port)
-        shop.expect_reason("receive", "link.shop.in", "ahead of its source")
-        restart_beyond(old, hub_counter + 1000)
-        old.produce("/prices/a", "above the position")
-        shop.expect_reason("receive", "link.shop.in", "has found its position ahead")
-        expect(data(shop.site, "/prices/**") == shop.priced, "the link has skipped an event")
-        shop.exchange(hub)
+        end(shop.process)
+
+
+@test
+def a_copy_of_the_disk_needs_a_reset_but_no_restart(folder: str) -> None:
+    hub = start(folder, "hub")
+    with contextlib.closing(FaultProxy()) as line:
+        shop = Shop(folder, line, hub)
+        old = return_from_copy(folder, shop, hub)
+        reset_to(shop.site, old, "end", *PRICES)
+        shop.exchange(old)
         end(shop.process)
 
 
