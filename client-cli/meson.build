@@ -160,6 +160,7 @@ cli_library = static_library(
     'link/direction_report.c',
     'link/direction_voice.c',
     'link/link.c',
+    'link/link_ages.c',
     'link/link_batch.c',
     'link/link_copy.c',
     'link/link_coverage.c',

@@ -14,6 +14,7 @@
 #include "client-cli/follow/first_end.h"
 #include "client-cli/link/direction_report.h"
 #include "client-cli/link/direction_voice.h"
+#include "client-cli/link/link_ages.h"
 #include "client-cli/link/link_excuse.h"
 #include "client-cli/link/link_review.h"
 #include "client-cli/link/link_rights.h"
@@ -37,6 +38,7 @@ struct direction {
     struct link_rights rights;
     struct direction_report report;
     struct link_excuse excuse;
+    struct link_ages ages;
     char bookmark[sizeof LINK_BOOKMARK_PREFIX + LINK_NAME_BYTES_MAX];
 };
 
@@ -242,7 +244,10 @@ static int subscribe_source(struct direction *direction)
         .safe_point_events = copier_safe_point_events(copier),
     };
     const char *cursor = NULL;
-    outcome = link_end_subscribe(source, options);
+    outcome = link_ages_correct(&direction->ages, source, &copier->batch);
+    if (outcome == 0) {
+        outcome = link_end_subscribe(source, options);
+    }
     if (outcome == 0) {
         outcome = link_end_read_cursor(source, &cursor);
     }
@@ -323,7 +328,8 @@ static int lose_source(struct direction *direction, int outcome)
 {
     struct link_end *source = &direction->source;
     const char *cursor;
-    if (weir_resume_cursor(source->weir, source->subscription, &cursor) == 0 &&
+    if (!direction->copier.obstacle.text[0] &&
+        weir_resume_cursor(source->weir, source->subscription, &cursor) == 0 &&
         copier_on_source_lost(&direction->copier, cursor) != 0) {
         return ERR_MEMORY;
     }
@@ -373,6 +379,9 @@ static int collect_notices(struct direction *direction)
     }
     const char *cursor = NULL;
     if (outcome == 0 || outcome == WEIR_LATE) {
+        outcome = link_ages_correct(&direction->ages, &direction->source, &copier->batch);
+    }
+    if (outcome == 0) {
         outcome = link_end_read_cursor(&direction->source, &cursor);
     }
     return outcome != 0 ? lose_source(direction, outcome)
@@ -527,6 +536,7 @@ int direction_run(const struct direction_config *config)
     int status = outcome < 0 ? STATUS_NO_RESOURCES : direction.copier.status;
     direction_report_close(&direction.report, status);
     first_end_deinit(&direction.first_end);
+    link_ages_deinit(&direction.ages);
     copier_deinit(&direction.copier);
     return status;
 }

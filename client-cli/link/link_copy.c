@@ -193,6 +193,7 @@ static int fill_copy(struct link_copy *copy, const struct link_copy_rules *rules
                   .ttl_ms = ttl_left_ms(weir_event_ttl(event), event->timestamp_ms, now_ms)},
         .memory = attributes,
         .original = event->id,
+        .age = {weir_event_ttl(event), event->timestamp_ms, now_ms},
         .bytes = bytes,
         .number = event->number,
         .has_added_slash = needs_slash,

@@ -39,10 +39,18 @@ struct link_lineage {
     uint64_t data_hash; // two clusters can issue the same id in the same millisecond
 };
 
+// The facts from which a copy's time to live was computed. Zeros: there is nothing to correct.
+struct link_copy_age {
+    uint64_t ttl_ms;       // of the original
+    uint64_t timestamp_ms; // of the original
+    uint64_t read_ms;      // by the link's clock
+};
+
 struct link_copy {
     struct weir_draft draft; // points into `memory`
     void *memory;
     struct weir_id original;
+    struct link_copy_age age;
     size_t bytes;         // about its size on the wire
     uint64_t number;      // of the original; 0: the copy is a plain event
     uint64_t skipped;     // events between the copy before it and this one

@@ -148,6 +148,7 @@ integration_tests = {
     'link_losses': 480,
     'link_needs': 480,
     'link_safe_points': 480,
+    'link_sources': 480,
     'worker_alerts': 180,
   },
   'http': {

@@ -216,6 +216,7 @@ TABLE = {
     + ["client-cli/follow/"]
     + ["proto/model/glob.h"]  # mistakes in its options
     + ["proto/model/follower.h"]  # when a link counts as failing
+    + ["proto/model/misdating.h"]  # the age of an event that a slow clock has stamped
     + ["proto/model/version_vector.h"]  # how far the backup of a restored target reached
     + ["proto/model/resume_cursor.h"],  # a transaction may end inside a batch
     "client-cli/produce": COPYING_COMMAND

@@ -9,6 +9,7 @@
 #include <stdlib.h>
 
 #include "proto/model/import_record.h"
+#include "proto/model/misdating.h"
 #include "proto/model/namespace.h"
 #include "proto/model/request_type.h"
 #include "proto/model/rights_text.h"
@@ -436,6 +437,9 @@ static bool covers(const struct session *session, const struct filter *filter,
     const struct rights_list *readable = rights_readable(session->rights, &room);
     if (is_exact && namespace_is_imports(prefix)) {
         return session->rights->produce.count > 0 && readable->count > 0;
+    }
+    if (is_exact && bytes_equal(prefix, bytes_of_text(CLOCKS_NAMESPACE))) {
+        return readable->count > 0; // a reader needs the misdatings to tell the age of an event
     }
     return rights_cover_glob(readable, glob) ||
            (namespace_is_parked(prefix) && within &&

@@ -8,7 +8,7 @@ import random
 import socket
 from http.client import HTTPConnection
 
-from harness.cluster import Cluster
+from harness.cluster import Cluster, Member
 from harness.fault_proxy import FaultProxy, Flow, Pair
 from harness.link_tools import (
     SECONDS,
@@ -19,6 +19,7 @@ from harness.link_tools import (
     wait_for,
     wait_for_state,
 )
+from harness.sick_node import adjustable_env, set_clock_offset
 from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 from harness.wire import R_PRODUCED, Connection, event
 
@@ -90,6 +91,20 @@ def lines_are_separate_produces_and_are_copied_bit_by_bit(folder: str) -> None:
         link(site, [line.ports[0]], "--send", "/sales/**")
         wait_for(hub, "/sales/a", lines)
         expect(len(safe_points(hub, "/sales/a")) > 5, "too few transactions")
+
+
+@test
+def old_events_with_a_time_to_live_cross_although_the_link_asks_for_their_age(folder: str) -> None:
+    site, hub = start(folder, "site"), Member(folder, env=adjustable_env(folder))
+    set_clock_offset(hub.env, -3600)
+    wait_until(hub.start_with().may_produce, "the hub", SECONDS)
+    lines = texts(1500)
+    hub.weir("produce", "-n", "/prices/a", "--ttl", "3h", "--lines", "-", stdin="\n".join(lines))
+    with contextlib.closing(ShortLine(30_000, hub)) as line:
+        link(site, [line.ports[0]], "--receive", "/prices/**")
+        wait_for(site, "/prices/a", lines)
+        expect(line.cuts > 1, "the line was hardly cut", line.cuts)
+    expect_equal({round(copy["ttl_ms"] / 3600_000) for copy in site.events("-n", "/prices/a")}, {2})
 
 
 @test
