@@ -74,8 +74,21 @@ static enum backlog_level level_of(const struct backlog_watch *watch,
     return is_delayed(watch, clock, BRIEF_MS) ? BACKLOG_BRIEF : BACKLOG_NONE;
 }
 
+// The first events of a sample are as old as the sample before it.
+static bool has_two_late_samples(const struct backlog_watch *watch,
+                                 const struct backlog_clock *clock)
+{
+    return is_running(clock) && clock->has_grown &&
+           clock->previous.ns >= scaled_ms(watch, BRIEF_MS).ns &&
+           has_passed(watch, clock->since, BRIEF_MS);
+}
+
 static enum backlog_level level_to_send(const struct backlog_watch *watch)
 {
+    if (has_two_late_samples(watch, &watch->sending) ||
+        has_two_late_samples(watch, &watch->spreading)) {
+        return BACKLOG_LASTING;
+    }
     return MAX(level_of(watch, &watch->sending), level_of(watch, &watch->spreading));
 }
 

@@ -445,8 +445,9 @@ static bool awaits_slow_line(const struct replica *replica, const struct source 
     bool is_higher = current->actor > replica->actor;
     bool is_busy = current->note_flags & NOTE_FETCHES_SLOWLY;
     if (version_vector_get(&current->held, source->actor) > held) { // the pull may be on its way
-        return replica_sees_slow_line(replica) &&
-               !is_stalled(replica, source, current, LEVEL_PATIENCE_MS);
+        struct instant due = instant_add(source->asked, duration_ms(LEVEL_PATIENCE_MS));
+        due = instant_earlier(due, instant_add(current->heard, duration_ms(SOURCE_STALLED_MS)));
+        return replica_sees_slow_line(replica) && !instant_reached(due, replica->now);
     }
     if (is_busy && !is_higher) {
         struct instant moved = latest_of(source->asked, source->arrived);

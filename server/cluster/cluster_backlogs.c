@@ -96,8 +96,8 @@ static bool can_others_show(const struct peer *receiver, struct event_id job)
             : strand_causes_of(&cluster->causes.by_strand, job.actor);
     for (uint32_t i = 0; i < causes->count; i++) {
         const struct version_entry cause = causes->entries[i];
-        // The job is visible here, so this node has given up any cause beyond its visible events.
-        uint64_t shown = version_vector_get(store_port_shown(cluster->service->port), cause.actor);
+        // The job was visible then, so this node had given up any cause beyond these events.
+        uint64_t shown = version_vector_get(&receiver->shown_with_job, cause.actor);
         const struct event_id id = {MIN(MIN(cause.counter, job.counter), shown), cause.actor};
         if (id.actor != job.actor && !is_held_or_sent(receiver, id)) {
             return false;
@@ -111,6 +111,11 @@ static bool lets_job_pass(void *context, struct event_id job)
 {
     struct peer *peer = context;
     struct cluster *cluster = peer->cluster;
+    // A job must not wait for later events, of which a majority may always lack some.
+    if (!version_vector_covers(&peer->shown_with_job, job) &&
+        version_vector_copy(&peer->shown_with_job, store_port_shown(cluster->service->port))) {
+        return false;
+    }
     if (!can_others_show(peer, job)) {
         return false;
     }

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "proto/base/cluster_timeout.h"
 #include "proto/base/code_probe.h"
 #include "server/cluster/cluster_state.h"
 
@@ -83,6 +84,31 @@ static bool may_majority_hold(const struct cluster *cluster, struct event_id id)
     return 2 * lacking < members;
 }
 
+// If the line is down, a backlog shows only in stored events whose causes do not come.
+static bool has_found_backlog(const struct cluster *cluster, const struct version_vector *awaited)
+{
+    const struct service *service = cluster->service;
+    struct instant due = instant_add(cluster->causes.awaited_since,
+                                     node_timeout(cluster->node, CLUSTER_TIMEOUT_MS_DEFAULT / 2));
+    return cluster->causes.has_met_slow_message || replica_sees_slow_line(cluster->replica) ||
+           (instant_reached(due, service->now) &&
+            version_vector_includes(store_port_vector(service->port), awaited));
+}
+
+static bool may_majority_hold_more(const struct cluster *cluster,
+                                   const struct version_vector *wanted)
+{
+    const struct version_vector *stored = store_port_vector(cluster->service->port);
+    for (uint32_t i = 0; i < wanted->count; i++) {
+        const uint16_t actor = wanted->entries[i].actor;
+        const struct event_id next = {version_vector_get(stored, actor) + 1, actor};
+        if (version_vector_covers(wanted, next) && may_majority_hold(cluster, next)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // In a backlog, a coordinator forwards a job only when a majority holds it and its causes. So a
 // node that has stored the events of every majority has the jobs of its last run too. The other
 // reported events are that backlog, and produces must not wait for it. Without memory, the next
@@ -91,17 +117,9 @@ static void stop_awaiting_backlog(struct cluster *cluster)
 {
     __attribute__((cleanup(version_vector_deinit))) struct version_vector awaited = {0};
     if (!atomic_load(&cluster->node->causes.has_relayed) ||
-        !(cluster->causes.has_met_slow_message || replica_sees_slow_line(cluster->replica)) ||
-        missing_causes_copy(cluster->service, CAUSE_REPORTED, &awaited) || awaited.count == 0) {
+        missing_causes_copy(cluster->service, CAUSE_REPORTED, &awaited) || awaited.count == 0 ||
+        !has_found_backlog(cluster, &awaited) || may_majority_hold_more(cluster, &awaited)) {
         return;
-    }
-    const struct version_vector *stored = store_port_vector(cluster->service->port);
-    for (uint32_t i = 0; i < awaited.count; i++) {
-        const uint16_t actor = awaited.entries[i].actor;
-        const struct event_id next = {version_vector_get(stored, actor) + 1, actor};
-        if (version_vector_covers(&awaited, next) && may_majority_hold(cluster, next)) {
-            return;
-        }
     }
     CODE_PROBE(true, "after a crash, produces stop waiting for a backlog");
     missing_causes_forget_reported_jobs(cluster->service);
@@ -173,6 +191,7 @@ void cluster_await_relayed(struct cluster *cluster)
         missing_causes_note_reported(cluster->service, id);
     }
     version_vector_deinit(&causes->reported);
+    causes->awaited_since = cluster->service->now;
 }
 
 // --- Judging a start ---------------------------------------------------------------------------

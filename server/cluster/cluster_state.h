@@ -171,6 +171,7 @@ struct cluster_causes {
     struct version_vector unheard;         // 1 for each member that has not said what it forwarded
     struct version_vector relayed_earlier; // the events that the others have forwarded
     struct version_vector reported;        // all that members held before this node took events
+    struct instant awaited_since;          // produces have waited for those events
     bool has_met_slow_message;             // in this run
     bool knows_relayed; // the last run stopped cleanly, or all members have said it
 };

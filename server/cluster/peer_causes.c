@@ -248,6 +248,7 @@ void peer_causes_deinit(struct peer *peer)
     version_vector_deinit(&peer->causes_out.told);
     version_vector_deinit(&peer->causes_out.news);
     buffer_deinit(&peer->causes_out.encoded);
+    version_vector_deinit(&peer->shown_with_job);
     version_vector_deinit(&peer->in.causes);
     version_vector_deinit(&peer->in.unheld_causes);
 }

@@ -174,6 +174,7 @@ struct peer {
 
     struct peer_in in;
     struct peer_out out;
+    struct version_vector shown_with_job; // when the newest forwarded job was first checked
     struct peer_causes_out causes_out;
     struct peer_shown_state shown;
     struct peer_forwards forwards;

@@ -4,6 +4,8 @@
 // is full, and then keeps the queue as long as those periods, however many links share it.
 //
 // A period is longer than a round trip, or a far member or a slow disk would shrink the window.
+// Only a frame with few bytes ahead shows the round trip. So if a frame takes longer than the
+// window can explain, the sender lets the line drain, and measures again.
 
 #include "server/cluster/send_window.h"
 
@@ -24,14 +26,16 @@ uint64_t send_window_bytes(const struct send_window *window, struct instant now)
     int64_t passed = periods_passed(window, now);
     uint64_t bytes = (passed < 2 ? window->delivered_bytes[0] : 0) +
                      (passed < 1 ? window->delivered_bytes[1] : 0);
-    return MAX(bytes, SEND_WINDOW_BYTES_MIN);
+    return window->is_draining ? SEND_WINDOW_BYTES_MIN : MAX(bytes, SEND_WINDOW_BYTES_MIN);
 }
 
 void send_window_note_sent(struct send_window *window, uint64_t bytes, struct instant now)
 {
-    if (window->in_flight_bytes == 0) {
+    if (window->probe_bytes == 0) {
+        window->is_probe_first = window->in_flight_bytes < SEND_WINDOW_BYTES_MIN;
+        window->is_draining = false;
         window->probe_at = now;
-        window->probe_bytes = bytes;
+        window->probe_bytes = window->in_flight_bytes + bytes;
     }
     window->in_flight_bytes += bytes;
 }
@@ -40,7 +44,9 @@ void send_window_note_credit(struct send_window *window, uint64_t bytes, struct 
 {
     bytes = MIN(bytes, window->in_flight_bytes);
     if (window->probe_bytes > 0 && bytes >= window->probe_bytes) {
-        window->round_trip.ns = now.ns - window->probe_at.ns;
+        int64_t took_ns = now.ns - window->probe_at.ns;
+        window->round_trip.ns = window->is_probe_first ? took_ns : window->round_trip.ns;
+        window->is_draining = took_ns > period_ns(window) / 2 * 5;
     }
     window->probe_bytes -= MIN(bytes, window->probe_bytes);
     window->in_flight_bytes -= bytes;

@@ -17,10 +17,14 @@ struct send_window {
     uint64_t delivered_bytes[2]; // in the current period, and in the one before
     struct instant period_at;    // when the current period began
 
-    // The round trip of the last frame that had no other ahead of it, with the receiver's commit.
+    // The round trip of the last frame that had few bytes ahead of it, with the receiver's commit.
     struct duration round_trip;
+    bool is_draining; // until the next such frame
+
+    // One frame at a time is timed.
     struct instant probe_at;
-    uint64_t probe_bytes; // of that frame, while it is in flight
+    bool is_probe_first;  // it had few bytes ahead of it
+    uint64_t probe_bytes; // in flight up to the end of that frame
 };
 
 // The bytes that may be in flight. The last frame may exceed them.

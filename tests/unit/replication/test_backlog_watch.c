@@ -227,7 +227,6 @@ int main(void)
     tcase_add_test(test_case,
                    a_node_is_far_behind_while_it_lacks_what_a_majority_has_held_for_long);
     tcase_add_test(test_case,
-    tcase_add_test(test_case,
                    an_event_that_is_lost_with_its_writer_does_not_close_the_gate_for_ever);
     tcase_add_test(test_case, a_node_that_always_lacks_only_the_newest_events_is_not_far_behind);
     suite_add_tcase(suite, test_case);

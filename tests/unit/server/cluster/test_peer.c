@@ -178,20 +178,28 @@ static uint64_t fed_bytes(const struct cluster_fixture *fixture, unsigned index)
     return bytes;
 }
 
+static void produce_four_credits(struct cluster_fixture *fixture)
+{
+    for (unsigned i = 0; i < 40; i++) {
+        cluster_produce(fixture, 0, 100, 4000);
+        cluster_settle(fixture);
+    }
+}
+
 START_TEST(chunks_are_sent_within_credit)
 {
     static struct cluster_fixture fixture;
     begin(&fixture, 2, SECRET);
     cluster_pass_ms(&fixture, 10);
+    produce_four_credits(&fixture); // widens the window
+    const uint64_t before = fed_bytes(&fixture, 1);
+    const uint64_t applied = scripted.applied;
     fixture.nodes[1].is_store_frozen = true;
-    for (unsigned i = 0; i < 40; i++) {
-        cluster_produce(&fixture, 0, 100, 4000);
-        cluster_settle(&fixture);
-    }
+    produce_four_credits(&fixture);
     // One frame may go beyond, and there are heads.
-    ck_assert_uint_gt(fed_bytes(&fixture, 1), PEER_CREDIT_BYTES);
-    ck_assert_uint_lt(fed_bytes(&fixture, 1), PEER_CREDIT_BYTES + 3 * PEER_FRAME_BYTES);
-    ck_assert_uint_eq(scripted.applied, 0);
+    ck_assert_uint_gt(fed_bytes(&fixture, 1) - before, PEER_CREDIT_BYTES);
+    ck_assert_uint_lt(fed_bytes(&fixture, 1) - before, PEER_CREDIT_BYTES + 3 * PEER_FRAME_BYTES);
+    ck_assert_uint_eq(scripted.applied, applied);
     fixture.nodes[1].is_store_frozen = false;
     cluster_settle(&fixture);
     ck_assert(cluster_is_equal(&fixture));
