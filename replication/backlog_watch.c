@@ -25,7 +25,7 @@ enum {
     LASTING_MS = CLUSTER_TIMEOUT_MS_DEFAULT,
     STUCK_MS = CLUSTER_TIMEOUT_MS_DEFAULT,
     STUCK_UNSEEN_MS = 10000, // if another member may be sending them, unseen by this node
-    STUCK_MS_MAX = 32000,    // if their writer says that it is
+    STUCK_MS_MAX = 32000,    // if their writer says that it is, or a member fetches slowly
     TRAILING_MS = 5000,
     ALARM_MS = 10000,
 };
@@ -210,8 +210,10 @@ static void watch_sending(struct backlog_watch *watch, const struct look *look)
     }
     bool has_relay =
         replicated < head && (look->half > 1 || held_by_links(look, actor, 1, 0) > replicated);
-    if (replicated >= head ||
-        has_passed(watch, clock->progress_at, has_relay ? STUCK_UNSEEN_MS : STUCK_MS)) {
+    int64_t stuck_ms = has_relay ? STUCK_UNSEEN_MS : STUCK_MS;
+    if (replicated >= head || has_passed(watch, clock->progress_at, STUCK_MS_MAX) ||
+        (has_passed(watch, clock->progress_at, stuck_ms) &&
+         !replica_sees_slow_line(look->facts->replica))) {
         watch->replicated = UINT64_MAX;
         clock_stop(clock);
         return;
@@ -271,9 +273,10 @@ static void judge_standstill(const struct backlog_watch *watch, const struct loo
     if (flow->confirmed >= replica_takes_up_to(look->facts->replica, flow->actor)) {
         flow->is_stuck = true;
     } else if (has_passed(watch, flow->moved_at, STUCK_UNSEEN_MS)) {
-        flow->is_stuck = has_passed(watch, flow->moved_at, STUCK_MS_MAX) ||
-                         !(does_writer_send(look, flow->actor) ||
-                           has_chunks_in_flight(look, flow->actor, flow->confirmed));
+        flow->is_stuck =
+            has_passed(watch, flow->moved_at, STUCK_MS_MAX) ||
+            !(does_writer_send(look, flow->actor) || replica_sees_slow_line(look->facts->replica) ||
+              has_chunks_in_flight(look, flow->actor, flow->confirmed));
     }
 }
 

@@ -1,6 +1,9 @@
 #include "replication/link_pace.h"
 
-enum { PERIOD_MS_MIN = 100 }; // a fast link catches up sooner, and stays unmeasured
+enum {
+    PERIOD_MS_MIN = 100, // a fast link catches up sooner, and stays unmeasured
+    FRAME_MS_MAX = 1000, // even a fast link may need this long for one large frame
+};
 
 void link_pace_deinit(struct link_pace *pace)
 {
@@ -26,7 +29,7 @@ bool link_pace_measure(struct link_pace *pace, struct late_period *period, struc
         return false;
     }
     pace->rate = (pace->bytes - period->bytes) * 1000 / ms;
-    pace->measured_at = now;
+    pace->measured_at = pace->rate > 0 || ms >= FRAME_MS_MAX ? now : (struct instant){0};
     return true;
 }
 

@@ -15,6 +15,7 @@ static struct {
     struct version_vector held[MEMBERS + 1]; // by actor
     bool lags[MEMBERS + 1];
     bool is_down[MEMBERS + 1];
+    bool has_slow_line;
 } world;
 
 uint32_t replica_links(const struct replica *replica, struct replica_link links_out[LINKS_MAX])
@@ -32,6 +33,11 @@ uint32_t replica_links(const struct replica *replica, struct replica_link links_
 uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor)
 {
     return UINT64_MAX;
+}
+
+bool replica_sees_slow_line(const struct replica *replica)
+{
+    return world.has_slow_line;
 }
 
 struct indirect_members replica_indirect_members(const struct replica *replica)
@@ -170,6 +176,35 @@ START_TEST(a_returning_link_closes_the_gate_and_a_strand_that_never_moves_opens_
 }
 END_TEST
 
+START_TEST(a_frame_on_a_slow_line_may_take_32_s_before_the_gate_opens)
+{
+    world.has_slow_line = true;
+    hold(SELF, SELF, 9);
+    uint64_t last = receive(FRAME_BYTES);
+    pass_ms(31000);
+    ck_assert(!is_held(NEIGHBOUR, last) && !is_held(SELF, 9));
+    pass_ms(2000);
+    ck_assert(is_held(NEIGHBOUR, last) && is_held(SELF, 9));
+}
+END_TEST
+
+START_TEST(a_backlog_lasts_once_two_samples_in_a_row_are_late)
+{
+    hold(SELF, SELF, 1);
+    pass_ms(1200);
+    hold(SELF, SELF, 100);
+    hold(3, SELF, 1);
+    hold(4, SELF, 1);
+    pass_ms(900);
+    ck_assert_int_eq(log_state().to_send, BACKLOG_BRIEF);
+    pass_ms(200);
+    ck_assert_int_eq(log_state().to_send, BACKLOG_LASTING);
+    world.lags[3] = world.lags[4] = true; // it does not take that back
+    pass_ms(200);
+    ck_assert_int_eq(log_state().to_send, BACKLOG_LASTING);
+}
+END_TEST
+
 START_TEST(an_event_that_is_lost_with_its_writer_does_not_close_the_gate_for_ever)
 {
     uint64_t head = receive(1000);
@@ -226,6 +261,8 @@ int main(void)
                    a_returning_link_closes_the_gate_and_a_strand_that_never_moves_opens_it);
     tcase_add_test(test_case,
                    a_node_is_far_behind_while_it_lacks_what_a_majority_has_held_for_long);
+    tcase_add_test(test_case, a_frame_on_a_slow_line_may_take_32_s_before_the_gate_opens);
+    tcase_add_test(test_case, a_backlog_lasts_once_two_samples_in_a_row_are_late);
     tcase_add_test(test_case,
                    an_event_that_is_lost_with_its_writer_does_not_close_the_gate_for_ever);
     tcase_add_test(test_case, a_node_that_always_lacks_only_the_newest_events_is_not_far_behind);
