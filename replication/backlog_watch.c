@@ -211,9 +211,11 @@ static void watch_sending(struct backlog_watch *watch, const struct look *look)
     bool has_relay =
         replicated < head && (look->half > 1 || held_by_links(look, actor, 1, 0) > replicated);
     int64_t stuck_ms = has_relay ? STUCK_UNSEEN_MS : STUCK_MS;
-    if (replicated >= head || has_passed(watch, clock->progress_at, STUCK_MS_MAX) ||
-        (has_passed(watch, clock->progress_at, stuck_ms) &&
-         !replica_sees_slow_line(look->facts->replica))) {
+    watch->is_own_stuck =
+        (watch->is_own_stuck && has_passed(watch, clock->progress_at, STUCK_MS)) ||
+        has_passed(watch, clock->progress_at,
+                   replica_sees_slow_line(look->facts->replica) ? STUCK_MS_MAX : stuck_ms);
+    if (replicated >= head || watch->is_own_stuck) {
         watch->replicated = UINT64_MAX;
         clock_stop(clock);
         return;

@@ -44,6 +44,7 @@ struct backlog_watch {
     struct backlog_clock sending; // this node's own events
     uint64_t sending_sample;
     uint64_t replicated; // a majority holds them up to here; UINT64_MAX: all
+    bool is_own_stuck;   // until they move again
 
     struct backlog_clock spreading; // the events of other nodes that this node shows
     struct version_vector spreading_sample;

@@ -72,6 +72,12 @@ uint32_t replica_links_count_of(const struct replica *replica, uint64_t link)
     return other && !is_large(replica) ? other->reaches.count : LINKS_MAX;
 }
 
+bool replica_has_slow_disk(const struct replica *replica, uint64_t link)
+{
+    const struct link *other = link_find(replica, link);
+    return other && (other->voter.flags & VOTING_DISK_SLOW);
+}
+
 static struct instant broken_at(const struct replica *replica)
 {
     const struct fitness_state *state = &replica->fitness;

@@ -49,3 +49,6 @@ uint32_t replica_note_flags(const struct replica *replica, uint64_t link);
 
 // How many links the member of this link has, by its gossip. LINKS_MAX in a large cluster.
 uint32_t replica_links_count_of(const struct replica *replica, uint64_t link);
+
+// Whether the member of this link says that its disk is slow.
+bool replica_has_slow_disk(const struct replica *replica, uint64_t link);

@@ -107,10 +107,12 @@ struct source {
     struct instant behind_since;
     uint64_t claimed; // the highest anybody has said
     // While the strand is behind: the rate of the last link that it has left for a faster one, and
-    // whether a late link has brought many bytes.
+    // whether it has brought many bytes and is still late.
     struct late_period late;
     uint64_t left_rate;
+    uint64_t behind_bytes;
     bool is_bulk;
+    struct instant moved_at;     // when a chunk came from any link, or a frame was arriving
     struct instant detour_until; // it does not return to its direct link before
     struct instant retry_at;     // nothing is asked before
     link_id avoided;             // brought nothing; 0: none

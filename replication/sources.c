@@ -99,6 +99,13 @@ static void source_mark(struct replica *replica, struct source *source)
     }
 }
 
+static void clear_bulk(struct replica *replica, struct source *source)
+{
+    replica->sources.bulk_count -= source->is_bulk;
+    source->is_bulk = false;
+    source->behind_bytes = 0;
+}
+
 static void set_behind(struct replica *replica, struct source *source, bool is_behind)
 {
     bool was_behind = source->behind_since.ns != INSTANT_NEVER.ns;
@@ -112,8 +119,7 @@ static void set_behind(struct replica *replica, struct source *source, bool is_b
         source->stalls = 0;
         source->late = (struct late_period){0};
         source->left_rate = 0;
-        replica->sources.bulk_count -= source->is_bulk;
-        source->is_bulk = false;
+        clear_bulk(replica, source);
         replica->sources.behind_count--;
     }
 }
@@ -413,12 +419,10 @@ static bool move_to_faster(struct replica *replica, struct source *source, struc
     bool is_late = is_link_late(replica, current, source->actor, held);
     if (!is_late) {
         source->late = (struct late_period){0};
-    } else if (link_pace_measure(&current->pace, &source->late, replica->now)) {
-        if (current->pace.bytes - source->late.bytes >= BULK_BYTES) {
-            set_bulk(replica, source);
-        }
-    } else {
+    } else if (!link_pace_measure(&current->pace, &source->late, replica->now)) {
         return false;
+    } else if (source->behind_bytes >= BULK_BYTES) {
+        set_bulk(replica, source);
     }
     struct link *faster = find_faster(replica, source, current, held);
     if (is_late && !(faster && seems_near(replica, faster, current, source->actor))) {
@@ -429,9 +433,6 @@ static bool move_to_faster(struct replica *replica, struct source *source, struc
         return false;
     }
     source->left_rate = is_late ? current->pace.rate : source->left_rate;
-    if (is_late && current->pace.bytes >= BULK_BYTES) {
-        set_bulk(replica, source);
-    }
     source->detour_until = instant_add(replica->now, duration_ms(AVOIDED_MS));
     source_pull(replica, source, faster, held);
     return true;
@@ -489,6 +490,7 @@ void sources_in_transit(struct replica *replica, link_id link)
     for (uint32_t i = 0; replica->sources.behind_count > 0 && i < replica->sources.count; i++) {
         struct source *source = &replica->sources.entries[i];
         if (source->link == link && source->late.since.ns != 0) {
+            source->moved_at = replica->now;
             set_bulk(replica, source);
         }
     }
@@ -517,6 +519,10 @@ static void source_consider(struct replica *replica, struct source *source)
     source->claimed = claimed_now(replica, source->actor);
     bool is_open = held < sources_open_up_to(replica, source->actor);
     set_behind(replica, source, source->claimed > held && is_open);
+    if (instant_reached(instant_add(source->moved_at, duration_ms(FELLOW_PATIENCE_MS)),
+                        replica->now)) {
+        clear_bulk(replica, source); // the strand stands still
+    }
     bool is_pushed = source->actor == replica->series.open && replica->series.is_pushed;
     if ((!is_open && !IS_PLANTED(PLANTED_PULLS_ON)) || is_pushed) {
         source_unpull(replica, source);
@@ -628,6 +634,8 @@ void sources_applied(struct replica *replica, const struct replica_applied *appl
             source->arrived = replica->now;
         }
         source->stalls = 0;
+        source->moved_at = replica->now;
+        source->behind_bytes += source->behind_since.ns != INSTANT_NEVER.ns ? applied->bytes : 0;
         return;
     case APPLIED_GAP:
         if (is_source) { // pulled again from where we are

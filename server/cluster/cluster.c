@@ -505,6 +505,7 @@ static void cluster_causes_deinit(struct cluster_causes *causes)
     version_vector_deinit(&causes->earlier);
     strand_causes_deinit(&causes->forwarded);
     version_vector_deinit(&causes->unheard);
+    version_vector_deinit(&causes->surely_relayed);
     version_vector_deinit(&causes->relayed_earlier);
     version_vector_deinit(&causes->reported);
 }

@@ -72,7 +72,7 @@ static void forget_retired(struct cluster *cluster)
     }
 }
 
-// Members without a report may hold anything.
+// Members without a report may hold anything. Half of the members cannot do without the others.
 static bool may_majority_hold(const struct cluster *cluster, struct event_id id)
 {
     struct replica_link links[LINKS_MAX];
@@ -81,7 +81,7 @@ static bool may_majority_hold(const struct cluster *cluster, struct event_id id)
     for (uint32_t i = replica_links(cluster->replica, links); i > 0; i--) {
         lacking += links[i - 1].held && !version_vector_covers(links[i - 1].held, id);
     }
-    return 2 * lacking < members;
+    return 2 * lacking <= members;
 }
 
 // If the line is down, a backlog shows only in stored events whose causes do not come.
@@ -109,20 +109,25 @@ static bool may_majority_hold_more(const struct cluster *cluster,
     return false;
 }
 
-// In a backlog, a coordinator forwards a job only when a majority holds it and its causes. So a
-// node that has stored the events of every majority has the jobs of its last run too. The other
-// reported events are that backlog, and produces must not wait for it. Without memory, the next
-// turn tries again.
+// Members that are absent or have restarted cannot say which jobs they have forwarded. But in a
+// backlog, they did so only when a majority held a job and its causes. So a node that has stored
+// the events of every majority has those jobs too. The other reported events are that backlog, and
+// produces must not wait for it. Without memory, the next turn tries again.
 static void stop_awaiting_backlog(struct cluster *cluster)
 {
     __attribute__((cleanup(version_vector_deinit))) struct version_vector awaited = {0};
-    if (!atomic_load(&cluster->node->causes.has_relayed) ||
-        missing_causes_copy(cluster->service, CAUSE_REPORTED, &awaited) || awaited.count == 0 ||
-        !has_found_backlog(cluster, &awaited) || may_majority_hold_more(cluster, &awaited)) {
+    struct service *service = cluster->service;
+    if (!cluster->causes.awaits_guess || missing_causes_copy(service, CAUSE_REPORTED, &awaited)) {
         return;
     }
-    CODE_PROBE(true, "after a crash, produces stop waiting for a backlog");
-    missing_causes_forget_reported_jobs(cluster->service);
+    if (awaited.count > 0 &&
+        (!has_found_backlog(cluster, &awaited) || may_majority_hold_more(cluster, &awaited) ||
+         may_majority_hold_more(cluster, &store_port_causal(service->port)->missing))) {
+        return;
+    }
+    CODE_PROBE(awaited.count > 0, "after a crash, produces stop waiting for a backlog");
+    missing_causes_cut_reported(service, &cluster->causes.surely_relayed);
+    cluster->causes.awaits_guess = false;
 }
 
 bool cluster_publish_reports(struct cluster *cluster)
@@ -162,13 +167,15 @@ int cluster_expect_forwarded(struct cluster *cluster)
 }
 
 int cluster_note_forwarded(struct cluster *cluster, uint16_t actor,
-                           const struct version_vector *events)
+                           const struct version_vector *jobs, const struct version_vector *earlier)
 {
     struct cluster_causes *causes = &cluster->causes;
     if (causes->knows_relayed || actor == 0) {
         return 0;
     }
-    if (version_vector_merge(&causes->relayed_earlier, events) ||
+    if (version_vector_merge(&causes->surely_relayed, jobs) ||
+        version_vector_merge(&causes->relayed_earlier, jobs) ||
+        version_vector_merge(&causes->relayed_earlier, earlier) ||
         version_vector_set(&causes->unheard, actor, 0)) {
         return ERR_MEMORY;
     }
@@ -190,6 +197,7 @@ void cluster_await_relayed(struct cluster *cluster)
         }
         missing_causes_note_reported(cluster->service, id);
     }
+    causes->awaits_guess |= causes->reported.count > 0;
     version_vector_deinit(&causes->reported);
     causes->awaited_since = cluster->service->now;
 }

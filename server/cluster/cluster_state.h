@@ -169,9 +169,11 @@ struct cluster_causes {
 
     // cluster_reports.c: the jobs that a crash has made this node forget.
     struct version_vector unheard;         // 1 for each member that has not said what it forwarded
-    struct version_vector relayed_earlier; // the events that the others have forwarded
+    struct version_vector surely_relayed;  // the jobs that the others know to have forwarded
+    struct version_vector relayed_earlier; // the same, and those of their earlier runs
     struct version_vector reported;        // all that members held before this node took events
     struct instant awaited_since;          // produces have waited for those events
+    bool awaits_guess;                     // that wait may still prove to be for a backlog
     bool has_met_slow_message;             // in this run
     bool knows_relayed; // the last run stopped cleanly, or all members have said it
 };
@@ -510,9 +512,11 @@ void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *wh
 bool cluster_publish_reports(struct cluster *cluster);
 // At the start: finds the members that may have forwarded jobs to this node. ERR_MEMORY.
 int cluster_expect_forwarded(struct cluster *cluster) MUST_CHECK;
-// A new link's member has said which events it may have forwarded. ERR_MEMORY.
+// A new link's member has said which jobs it has forwarded, and what it held before its start.
+// ERR_MEMORY.
 int cluster_note_forwarded(struct cluster *cluster, uint16_t actor,
-                           const struct version_vector *events) MUST_CHECK;
+                           const struct version_vector *jobs,
+                           const struct version_vector *earlier) MUST_CHECK;
 // Before this node first accepts events.
 void cluster_await_relayed(struct cluster *cluster);
 start_judge cluster_judge_start; // its context is the cluster

@@ -16,6 +16,7 @@
 
 #include "proto/base/planted.h"
 #include "proto/model/chunk.h"
+#include "replication/fitness.h"
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/peer_state.h"
 
@@ -195,6 +196,7 @@ void peer_add_credit(struct peer *peer, uint64_t bytes)
         return; // more than enough is no use
     }
     out->credit += (int64_t)bytes;
+    out->window.is_receiver_slow = replica_has_slow_disk(peer->cluster->replica, peer->id);
     send_window_note_credit(&out->window, bytes, now_of(peer));
     if (out->count > 0) {
         peer_mark_ready(peer);

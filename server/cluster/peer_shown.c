@@ -53,15 +53,13 @@ static bool may_have_overtaken(struct cluster *cluster)
            missing_causes_add_overtaken(cluster->service, &jobs) != 0 || jobs.count > 0;
 }
 
-// Any event from before this run may have been a job. A node that joins says hello without an
-// actor.
+// A node that joins says hello without an actor.
 static int find_forwarded(const struct peer *peer, struct version_vector *jobs)
 {
     const struct cluster_causes *causes = &peer->cluster->causes;
     int err = version_vector_copy(
         jobs, strand_causes_of(&causes->forwarded, peer->hello->message.hello.actor));
-    err = err ? err : version_vector_merge(jobs, strand_causes_of(&causes->forwarded, 0));
-    return err ? err : version_vector_merge(jobs, &causes->earlier);
+    return err ? err : version_vector_merge(jobs, strand_causes_of(&causes->forwarded, 0));
 }
 
 void peer_tell_shown(struct peer *peer, bool asks)
@@ -80,7 +78,9 @@ void peer_tell_shown(struct peer *peer, bool asks)
     if (version_vector_encode(is_told ? shown : &NONE, &vectors) ||
         version_vector_encode(is_told ? skipped : &NONE, &vectors) ||
         (!peer->shown.is_greeted && find_forwarded(peer, &forwarded)) ||
-        version_vector_encode(&forwarded, &vectors)) {
+        version_vector_encode(&forwarded, &vectors) ||
+        version_vector_encode(peer->shown.is_greeted ? &NONE : &cluster->causes.earlier,
+                              &vectors)) {
         peer_end(peer, 0, "out of memory");
         return;
     }
@@ -117,13 +117,16 @@ int peer_take_shown(struct peer *peer, const struct peer_shown *message)
     __attribute__((cleanup(version_vector_deinit))) struct version_vector events = {0};
     __attribute__((cleanup(version_vector_deinit))) struct version_vector lacking = {0};
     __attribute__((cleanup(version_vector_deinit))) struct version_vector forwarded = {0};
+    __attribute__((cleanup(version_vector_deinit))) struct version_vector earlier = {0};
     struct peer_shown_state *state = &peer->shown;
     struct bytes rest = message->vectors;
     int err = version_vector_decode(&rest, &events);
     err = err ? err : version_vector_decode(&rest, &lacking);
     err = err ? err : version_vector_decode(&rest, &forwarded);
+    err = err ? err : version_vector_decode(&rest, &earlier);
     if (err == 0 && !state->has_greeted) {
-        err = cluster_note_forwarded(peer->cluster, peer->hello->message.hello.actor, &forwarded);
+        err = cluster_note_forwarded(peer->cluster, peer->hello->message.hello.actor, &forwarded,
+                                     &earlier);
     }
     if (err) {
         return err;

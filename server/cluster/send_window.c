@@ -5,7 +5,9 @@
 //
 // A period is longer than a round trip, or a far member or a slow disk would shrink the window.
 // Only a frame with few bytes ahead shows the round trip. So if a frame takes longer than the
-// window can explain, the sender lets the line drain, and measures again.
+// window can explain, the sender lets the line drain, and measures again. That time includes the
+// queue of the other links, which would push each other up. So the period has a limit, unless the
+// receiver's disk is slow.
 
 #include "server/cluster/send_window.h"
 
@@ -13,7 +15,10 @@
 
 static int64_t period_ns(const struct send_window *window)
 {
-    return MAX(duration_ms(SEND_WINDOW_PERIOD_MS_MIN).ns, window->round_trip.ns / 4 * 5);
+    const int64_t min_ns = duration_ms(SEND_WINDOW_PERIOD_MS_MIN).ns;
+    const int64_t max_ns = MAX(2 * min_ns, window->round_trip_min.ns / 4 * 5);
+    const int64_t ns = MAX(min_ns, window->round_trip.ns / 4 * 5);
+    return window->is_receiver_slow ? ns : MIN(ns, max_ns);
 }
 
 static int64_t periods_passed(const struct send_window *window, struct instant now)
@@ -46,6 +51,9 @@ void send_window_note_credit(struct send_window *window, uint64_t bytes, struct 
     if (window->probe_bytes > 0 && bytes >= window->probe_bytes) {
         int64_t took_ns = now.ns - window->probe_at.ns;
         window->round_trip.ns = window->is_probe_first ? took_ns : window->round_trip.ns;
+        if (window->round_trip_min.ns == 0 || took_ns < window->round_trip_min.ns) {
+            window->round_trip_min.ns = MAX(took_ns, 1);
+        }
         window->is_draining = took_ns > period_ns(window) / 2 * 5;
     }
     window->probe_bytes -= MIN(bytes, window->probe_bytes);

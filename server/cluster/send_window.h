@@ -19,7 +19,9 @@ struct send_window {
 
     // The round trip of the last frame that had few bytes ahead of it, with the receiver's commit.
     struct duration round_trip;
-    bool is_draining; // until the next such frame
+    struct duration round_trip_min; // of the link's life; 0: unknown
+    bool is_receiver_slow;          // it says that its disk is; the caller sets this
+    bool is_draining;               // until the next such frame
 
     // One frame at a time is timed.
     struct instant probe_at;

@@ -5,6 +5,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/base/cluster_timeout.h"
 #include "proto/base/code_probe.h"
@@ -78,10 +79,13 @@ static bool is_on_its_way(const struct service *service, struct event_id id)
            store_refusal(service->node->store, NULL) == 0;
 }
 
-static bool is_awaited(struct service *service, enum cause_source source, struct event_id id)
+// The wait for reported events can be cut short.
+static struct event_id awaited_of(struct service *service, enum cause_source source,
+                                  struct version_entry entry)
 {
-    return !version_vector_covers(store_port_shown(service->port), id) &&
-           (source != CAUSE_REPORTED || missing_causes_is_reported(service, id.actor));
+    uint64_t limit = source == CAUSE_REPORTED ? missing_causes_reported_up_to(service, entry.actor)
+                                              : entry.counter;
+    return (struct event_id){.counter = MIN(entry.counter, limit), .actor = entry.actor};
 }
 
 // Drops the causes that have arrived or are skipped now, and adds the others to the waiter.
@@ -93,8 +97,7 @@ static int await_source(struct queued_produce *queued, enum cause_source source)
     struct version_vector *missing = &queued->causes->missing[source];
     const struct instant poll_at = instant_add(service->now, duration_ms(REPORTS_POLL_MS));
     for (uint32_t i = missing->count; i > 0; i--) {
-        const struct version_entry entry = missing->entries[i - 1];
-        const struct event_id id = {.counter = entry.counter, .actor = entry.actor};
+        const struct event_id id = awaited_of(service, source, missing->entries[i - 1]);
         if (source == CAUSE_LAST_ID && !queued->append && is_on_its_way(service, id)) {
             struct instant end = instant_add(
                 queued->arrived, node_timeout(service->node, CLUSTER_TIMEOUT_MS_DEFAULT));
@@ -104,9 +107,9 @@ static int await_source(struct queued_produce *queued, enum cause_source source)
             waiter->deadline = instant_earlier(waiter->deadline, instant_earlier(end, poll_at));
             continue;
         }
-        struct instant until = is_awaited(service, source, id)
-                                   ? missing_causes_await(service, source, id, queued->arrived)
-                                   : service->now;
+        struct instant until = version_vector_covers(store_port_shown(service->port), id)
+                                   ? service->now
+                                   : missing_causes_await(service, source, id, queued->arrived);
         if (until.ns == INSTANT_NEVER.ns) {
             return ERR_FULL;
         }
@@ -114,6 +117,7 @@ static int await_source(struct queued_produce *queued, enum cause_source source)
             int err = version_vector_set(missing, id.actor, 0);
             assert(err == 0);
         } else {
+            missing->entries[i - 1].counter = id.counter;
             until = source == CAUSE_REPORTED ? instant_earlier(until, poll_at) : until;
             waiter->deadline = instant_earlier(waiter->deadline, until);
         }

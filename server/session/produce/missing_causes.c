@@ -215,23 +215,32 @@ void missing_causes_note_reported(struct service *service, struct event_id id)
     note_event(service, CAUSE_REPORTED, id);
 }
 
-void missing_causes_forget_reported_jobs(struct service *service)
+void missing_causes_cut_reported(struct service *service, const struct version_vector *kept)
 {
     struct missing_causes *causes = &service->node->causes;
     pthread_mutex_lock(&causes->lock);
-    while (causes->reported.count > 0 && causes->reported.entries[0].actor < SERIES_ACTOR_MIN) {
-        forget_noted(causes, CAUSE_REPORTED, causes->reported.entries[0].actor);
+    for (uint32_t i = causes->reported.count; i > 0; i--) {
+        struct version_entry *entry = &causes->reported.entries[i - 1];
+        if (entry->actor >= SERIES_ACTOR_MIN) {
+            continue;
+        }
+        uint64_t counter = version_vector_get(kept, entry->actor);
+        if (counter == 0) {
+            forget_noted(causes, CAUSE_REPORTED, entry->actor);
+        } else if (counter < entry->counter) {
+            entry->counter = counter;
+        }
     }
     pthread_mutex_unlock(&causes->lock);
 }
 
-bool missing_causes_is_reported(struct service *service, uint16_t actor)
+uint64_t missing_causes_reported_up_to(struct service *service, uint16_t actor)
 {
     struct missing_causes *causes = &service->node->causes;
     pthread_mutex_lock(&causes->lock);
-    bool is_reported = version_vector_get(&causes->reported, actor) > 0;
+    uint64_t counter = version_vector_get(&causes->reported, actor);
     pthread_mutex_unlock(&causes->lock);
-    return is_reported;
+    return counter;
 }
 
 // An event that one loop has seen in the store precedes the later appends of all loops.

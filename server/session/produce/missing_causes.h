@@ -60,11 +60,11 @@ void missing_causes_note_relayed(struct service *service, struct event_id id);
 // The same for CAUSE_REPORTED. Its own deadlines do not shorten the waits for relayed events.
 void missing_causes_note_reported(struct service *service, struct event_id id);
 
-// Stops the waits for reported events, except for those of a series.
-void missing_causes_forget_reported_jobs(struct service *service);
+// Stops the waits for reported events beyond `kept`, except for those of a series.
+void missing_causes_cut_reported(struct service *service, const struct version_vector *kept);
 
-// Whether produces still wait for a reported event of this actor.
-bool missing_causes_is_reported(struct service *service, uint16_t actor);
+// Returns the counter up to which produces still wait for reported events of this actor.
+uint64_t missing_causes_reported_up_to(struct service *service, uint16_t actor);
 
 // Copies the noted events of this source that this node still lacks. ERR_MEMORY.
 int missing_causes_copy(struct service *service, enum cause_source source,

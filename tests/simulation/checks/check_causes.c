@@ -400,7 +400,8 @@ static bool holds_back_reachable(const struct machine *machine)
     return false;
 }
 
-// A cause may come through another member, so that member's lines count too.
+// A cause may come through another member, so that member's lines count too. The request for it,
+// and the credit, go the other way.
 static bool has_busy_line(const struct machine *machine, int64_t since_ns)
 {
     struct world *world = machine->world;
@@ -408,7 +409,8 @@ static bool has_busy_line(const struct machine *machine, int64_t since_ns)
     for (unsigned to = 0; to < world->machines_count; to++) {
         for (unsigned i = 0; (has_relay || to == machine->index) && i < world->machines_count;
              i++) {
-            if (network_is_backed_up(&world->network, i, to, since_ns)) {
+            if (network_is_backed_up(&world->network, i, to, since_ns) ||
+                network_is_backed_up(&world->network, to, i, since_ns)) {
                 return true;
             }
         }

@@ -188,6 +188,17 @@ START_TEST(a_frame_on_a_slow_line_may_take_32_s_before_the_gate_opens)
 }
 END_TEST
 
+START_TEST(a_slow_line_does_not_close_the_gate_for_a_stuck_strand_again)
+{
+    hold(SELF, SELF, 9);
+    pass_ms(11000);
+    ck_assert(is_held(SELF, 9));
+    world.has_slow_line = true;
+    pass_ms(100);
+    ck_assert(is_held(SELF, 9));
+}
+END_TEST
+
 START_TEST(a_backlog_lasts_once_two_samples_in_a_row_are_late)
 {
     hold(SELF, SELF, 1);
@@ -262,6 +273,7 @@ int main(void)
     tcase_add_test(test_case,
                    a_node_is_far_behind_while_it_lacks_what_a_majority_has_held_for_long);
     tcase_add_test(test_case, a_frame_on_a_slow_line_may_take_32_s_before_the_gate_opens);
+    tcase_add_test(test_case, a_slow_line_does_not_close_the_gate_for_a_stuck_strand_again);
     tcase_add_test(test_case, a_backlog_lasts_once_two_samples_in_a_row_are_late);
     tcase_add_test(test_case,
                    an_event_that_is_lost_with_its_writer_does_not_close_the_gate_for_ever);

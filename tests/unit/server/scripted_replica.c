@@ -349,6 +349,11 @@ uint32_t replica_links_count_of(const struct replica *replica, uint64_t link)
     return LINKS_MAX;
 }
 
+bool replica_has_slow_disk(const struct replica *replica, uint64_t link)
+{
+    return false;
+}
+
 bool replica_is_restoring(const struct replica *replica)
 {
     return false;

@@ -103,7 +103,7 @@ static const struct {
      {PEER_JUDGED, .judged = {5, .head = {.counter = 1062, .actor = 60001},
                               .verdict = {OUTCOME_CONFLICT, .version = 3}}}},
     {"peer-removals", {PEER_REMOVALS, .vector = {(const uint8_t *)"\x81\x02\x07", 3}}},
-    {"peer-shown", {PEER_SHOWN, .shown = {true, {(const uint8_t *)"\x81\x02\x07\x80\x80", 5}}}},
+    {"peer-shown", {PEER_SHOWN, .shown = {true, {(const uint8_t *)"\x81\x02\x07\x80\x80\x80", 6}}}},
     {"peer-causes", {PEER_CAUSES, .vector = {(const uint8_t *)"\x81\x02\x07", 3}}},
     {"peer-policies-receipt", {PEER_POLICIES, .policies = {.receipt = 7}}},
     {"peer-heartbeat", {PEER_HEARTBEAT}},

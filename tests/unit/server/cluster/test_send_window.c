@@ -1,4 +1,4 @@
-// A sender with an endless backlog, on a line with a rate and a round trip.
+// Senders with endless backlogs, on a line with a rate and a round trip.
 
 #include "server/cluster/send_window.h"
 #include "tests/unit/check_main.h"
@@ -7,13 +7,20 @@
 
 enum { FRAME_BYTES = 32 * 1024, CREDIT_BYTES = 4 << 20, FRAMES_MAX = CREDIT_BYTES / FRAME_BYTES };
 
-static struct {
+enum { SENDERS_MAX = 6 };
+
+struct sender {
     struct send_window window;
-    int64_t now_ms;
-    int64_t line_free_ms;
     int64_t credit_ms[FRAMES_MAX]; // of the frames in flight
     uint64_t sent;
     uint64_t credited;
+};
+
+static struct {
+    struct sender senders[SENDERS_MAX];
+    unsigned others_count; // that share the line with the first
+    int64_t now_ms;
+    int64_t line_free_ms;
 } world;
 
 struct outcome {
@@ -21,28 +28,47 @@ struct outcome {
     int64_t queue_ms_max;
 };
 
+// Returns how many frames were credited.
+static uint64_t step_sender(struct sender *sender, int64_t frame_ms, int64_t round_trip_ms)
+{
+    const struct instant now = {duration_ms(world.now_ms).ns};
+    const uint64_t credited_before = sender->credited;
+    while (sender->credited < sender->sent &&
+           sender->credit_ms[sender->credited % FRAMES_MAX] <= world.now_ms) {
+        sender->credited++;
+        send_window_note_credit(&sender->window, FRAME_BYTES, now);
+    }
+    while (sender->sent - sender->credited < FRAMES_MAX &&
+           send_window_is_open(&sender->window, now)) {
+        world.line_free_ms = MAX(world.line_free_ms, world.now_ms) + frame_ms;
+        sender->credit_ms[sender->sent++ % FRAMES_MAX] = world.line_free_ms + round_trip_ms;
+        send_window_note_sent(&sender->window, FRAME_BYTES, now);
+    }
+    return sender->credited - credited_before;
+}
+
 static struct outcome send_for(int64_t ms, int64_t frame_ms, int64_t round_trip_ms)
 {
     struct outcome outcome = {0};
-    const uint64_t credited_before = world.credited;
+    uint64_t frames = 0;
     for (int64_t end_ms = world.now_ms + ms; world.now_ms < end_ms; world.now_ms++) {
-        const struct instant now = {duration_ms(world.now_ms).ns};
-        while (world.credited < world.sent &&
-               world.credit_ms[world.credited % FRAMES_MAX] <= world.now_ms) {
-            world.credited++;
-            send_window_note_credit(&world.window, FRAME_BYTES, now);
-        }
-        while (world.sent - world.credited < FRAMES_MAX &&
-               send_window_is_open(&world.window, now)) {
-            world.line_free_ms = MAX(world.line_free_ms, world.now_ms) + frame_ms;
-            world.credit_ms[world.sent++ % FRAMES_MAX] = world.line_free_ms + round_trip_ms;
-            send_window_note_sent(&world.window, FRAME_BYTES, now);
+        for (unsigned i = 0; i <= world.others_count; i++) {
+            frames += step_sender(&world.senders[i], frame_ms, round_trip_ms);
         }
         outcome.queue_ms_max = MAX(outcome.queue_ms_max, world.line_free_ms - world.now_ms);
     }
-    outcome.bytes_per_s = (world.credited - credited_before) * FRAME_BYTES * 1000 / (uint64_t)ms;
+    outcome.bytes_per_s = frames * FRAME_BYTES * 1000 / (uint64_t)ms;
     return outcome;
 }
+
+START_TEST(links_on_one_line_do_not_push_each_other_up)
+{
+    world.others_count = SENDERS_MAX - 1;
+    const struct outcome outcome = send_for(120000, 32, 20);
+    ck_assert_uint_ge(outcome.bytes_per_s, 1000000);
+    ck_assert_int_le(outcome.queue_ms_max, 2000);
+}
+END_TEST
 
 START_TEST(a_slow_line_stays_full_and_has_a_short_queue)
 {
@@ -55,7 +81,7 @@ END_TEST
 START_TEST(a_fast_line_reaches_its_credit_within_ten_round_trips)
 {
     send_for(10 * 2, 0, 2);
-    ck_assert_uint_eq(world.window.in_flight_bytes, CREDIT_BYTES);
+    ck_assert_uint_eq(world.senders[0].window.in_flight_bytes, CREDIT_BYTES);
 }
 END_TEST
 
@@ -69,6 +95,7 @@ END_TEST
 START_TEST(the_window_recovers_when_the_receivers_disk_becomes_slow)
 {
     send_for(1000, 8, 1);
+    world.senders[0].window.is_receiver_slow = true;
     send_for(20000, 8, 700);
     ck_assert_uint_ge(send_for(10000, 8, 700).bytes_per_s, 4000000);
 }
@@ -84,14 +111,16 @@ END_TEST
 
 START_TEST(credit_for_nothing_does_not_widen_the_window)
 {
-    send_window_note_credit(&world.window, CREDIT_BYTES, (struct instant){0});
-    ck_assert_uint_eq(send_window_bytes(&world.window, (struct instant){0}), SEND_WINDOW_BYTES_MIN);
+    send_window_note_credit(&world.senders[0].window, CREDIT_BYTES, (struct instant){0});
+    ck_assert_uint_eq(send_window_bytes(&world.senders[0].window, (struct instant){0}),
+                      SEND_WINDOW_BYTES_MIN);
 }
 END_TEST
 
 int main(void)
 {
     Suite *suite = suite_create("send_window");
+    suite_add(suite, links_on_one_line_do_not_push_each_other_up);
     suite_add(suite, a_slow_line_stays_full_and_has_a_short_queue);
     suite_add(suite, a_fast_line_reaches_its_credit_within_ten_round_trips);
     suite_add(suite, a_long_round_trip_does_not_slow_the_line);
