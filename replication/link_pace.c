@@ -28,8 +28,10 @@ bool link_pace_measure(struct link_pace *pace, struct late_period *period, struc
     if (ms < PERIOD_MS_MIN) {
         return false;
     }
-    pace->rate = (pace->bytes - period->bytes) * 1000 / ms;
-    pace->measured_at = pace->rate > 0 || ms >= FRAME_MS_MAX ? now : (struct instant){0};
+    if (pace->bytes > period->bytes || ms >= FRAME_MS_MAX) {
+        pace->rate = (pace->bytes - period->bytes) * 1000 / ms;
+        pace->measured_at = now;
+    }
     return true;
 }
 

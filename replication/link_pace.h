@@ -13,7 +13,7 @@ struct link_pace {
     uint64_t bytes;              // of all chunks that the link has brought
 
     uint64_t rate;              // while it was last late, in bytes a second
-    struct instant measured_at; // 0: never, or not for long enough
+    struct instant measured_at; // 0: never
 };
 
 // The time for which a strand's source has been late without a break. Zeros: it is not late.

@@ -36,8 +36,8 @@ enum {
     AVOIDED_MS = 10000,       // a link that brought nothing, if there is another
     AGE_MS = 200,             // a link is ahead once it has held more for one to two such times
     TRIAL_MS = 500,           // a late link gets this time before one that is no nearer is tried
-    LATE_MEMORY_MS = 8000,    // a late source may be exchanged for a link that was slow before then
-    RATE_MEMORY_MS = 60000,   // the same for a source that keeps up
+    LATE_MEMORY_MS = 8000,    // a late source may give way to a near link that was slow before then
+    RATE_MEMORY_MS = 60000,   // the same for other sources and links
     LEVEL_PATIENCE_MS = 4000, // with a near source that has nothing more, if the others are slow
     FELLOW_PATIENCE_MS = 16000, // the same if it says that it is fetching
     CIRCLE_MS = 1000,
@@ -302,7 +302,9 @@ static bool is_stalled(const struct replica *replica, const struct source *sourc
     }
     struct instant link_moved = is_in_turn ? latest_of(moved, link->chunks_heard) : moved;
     return instant_reached(instant_add(link_moved, duration_ms(idle_ms)), replica->now) ||
-           instant_reached(instant_add(moved, duration_ms(STALL_IN_TURN_MS)), replica->now);
+           instant_reached(
+               instant_add(latest_of(moved, source->moved_at), duration_ms(STALL_IN_TURN_MS)),
+               replica->now);
 }
 
 // --- The fastest link --------------------------------------------------------------------------
@@ -335,24 +337,19 @@ static bool is_link_late(const struct replica *replica, const struct link *link,
                                 : link_pace_is_ahead(&link->pace, actor, held);
 }
 
-// Whether the member is fetching the strand's backlog too, so it is not near the writer.
-static bool is_fetching(const struct replica *replica, const struct link *link, uint16_t actor)
-{
-    return link->actor != actor &&
-           highest_due(replica, actor) > version_vector_get(&link->held, actor);
-}
-
-// Whether it says so too. Notes that come late only make a member seem to be fetching.
+// Whether the member is fetching the strand's backlog too, so it is not near the writer. Without
+// its own word, it may only seem so because its notes come late.
 static bool is_fellow(const struct replica *replica, const struct link *link, uint16_t actor)
 {
-    return (link->note_flags & NOTE_FETCHES_SLOWLY) && is_fetching(replica, link, actor);
+    return (link->note_flags & NOTE_FETCHES_SLOWLY) && link->actor != actor &&
+           highest_due(replica, actor) > version_vector_get(&link->held, actor);
 }
 
 // Whether the member is on this side of a slow line, so that trying it costs nothing.
 static bool seems_near(const struct replica *replica, const struct link *link,
                        const struct link *current, uint16_t actor)
 {
-    return is_fetching(replica, link, actor) ||
+    return is_fellow(replica, link, actor) ||
            (link->note_flags & ~current->note_flags & NOTE_FETCHES_SLOWLY);
 }
 
@@ -363,26 +360,26 @@ static struct link *find_faster(struct replica *replica, const struct source *so
 {
     const uint16_t actor = source->actor;
     const bool is_late = is_link_late(replica, current, actor, held);
-    const int64_t memory_ms = is_late ? LATE_MEMORY_MS : RATE_MEMORY_MS;
     const bool has_brought_any = source->arrived.ns > source->asked.ns; // frames can be large
-    const int64_t trial_ms = (has_brought_any ? TRIAL_MS : LEVEL_PATIENCE_MS) + patience_ms(source);
-    const bool stays_near =
-        is_late
-            ? !instant_reached(instant_add(source->late.since, duration_ms(trial_ms)), replica->now)
-            : is_fellow(replica, current, actor);
+    const struct instant trial_end =
+        instant_add(source->late.since, duration_ms(TRIAL_MS + patience_ms(source)));
+    const bool stays_near = is_late ? !has_brought_any || !instant_reached(trial_end, replica->now)
+                                    : is_fellow(replica, current, actor);
     struct link *best = NULL;
+    uint64_t best_rate = 0;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         struct link *link = &replica->links[i];
-        uint64_t rate = rate_of(replica, link, memory_ms);
+        bool is_near = seems_near(replica, link, current, actor);
+        uint64_t rate =
+            rate_of(replica, link, is_late && is_near ? LATE_MEMORY_MS : RATE_MEMORY_MS);
         if (link == current || link->is_extra || !link_pace_is_ahead(&link->pace, actor, held) ||
             !is_clearly_faster(rate, is_late ? current->pace.rate : source->left_rate) ||
-            !is_eligible(replica, link, actor, held + 1) ||
-            (stays_near && !seems_near(replica, link, current, actor))) {
+            !is_eligible(replica, link, actor, held + 1) || (stays_near && !is_near)) {
             continue;
         }
-        if (!best || rate > rate_of(replica, best, memory_ms) ||
-            (rate == rate_of(replica, best, memory_ms) && is_better(best, link, actor))) {
+        if (!best || rate > best_rate || (rate == best_rate && is_better(best, link, actor))) {
             best = link;
+            best_rate = rate;
         }
     }
     return best;
@@ -462,8 +459,9 @@ static bool awaits_slow_line(const struct replica *replica, const struct source 
 static bool should_return_to(const struct replica *replica, const struct source *source,
                              const struct link *direct, uint64_t held)
 {
-    bool has_backlog = rate_of(replica, direct, RATE_MEMORY_MS) != PACE_UNKNOWN &&
-                       version_vector_get(&direct->held, source->actor) > held;
+    bool has_backlog =
+        (source->is_bulk || rate_of(replica, direct, RATE_MEMORY_MS) != PACE_UNKNOWN) &&
+        version_vector_get(&direct->held, source->actor) > held;
     return !has_backlog && patience_ms(source) == 0 && !is_avoided(replica, source, direct->id) &&
            instant_reached(source->detour_until, replica->now) &&
            is_eligible(replica, direct, source->actor, held);
