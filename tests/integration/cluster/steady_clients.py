@@ -225,7 +225,7 @@ class Worker(Client):
     def open(self):
         self.subscribe()
 
-    def receives(self, wanted):
+    def take_jobs(self):
         path = path_of(self.subscription)
         answer = post(self.node, f"{path}/next?wait=200ms", status=None)
         expect(answer.status in (200, 503), "a request for jobs has failed", answer)
@@ -234,7 +234,11 @@ class Worker(Client):
             leases = json.dumps({"leases": [job["lease"] for job in jobs]})
             answer = post(self.node, f"{path}/ack", leases, status=None)
             expect(answer.status in (200, 409, 503), "an acknowledgement has failed", answer)
-        return wanted in [job["data"] for job in jobs]
+        return [job["data"] for job in jobs]
+
+    def receives(self, wanted):
+        """A new coordinator repeats jobs. The worker does not pause between them."""
+        return any(wanted in jobs for jobs in iter(self.take_jobs, []))
 
     def step(self, value):
         post(self.peer, f"/events{self.namespace}", value)
