@@ -645,3 +645,15 @@ void cluster_lose_chunk(struct cluster_fixture *fixture, unsigned index, struct 
     while (store_step_scrub(node->store)) {
     }
 }
+
+uint64_t cluster_fed_bytes(const struct cluster_fixture *fixture, unsigned index)
+{
+    uint64_t bytes = 0;
+    for (unsigned i = 0; i < CLUSTER_PIPES_MAX; i++) {
+        for (unsigned side = 0; side < 2 && fixture->pipes[i].is_open; side++) {
+            const struct cluster_end *end = &fixture->pipes[i].ends[side];
+            bytes += end->node->index == index ? end->fed_bytes : 0;
+        }
+    }
+    return bytes;
+}

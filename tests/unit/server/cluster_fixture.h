@@ -119,3 +119,6 @@ void cluster_part(struct cluster_fixture *fixture, unsigned a, unsigned b, bool 
 unsigned cluster_pipes(const struct cluster_fixture *fixture); // that are open
 bool cluster_is_equal(struct cluster_fixture *fixture);        // vectors and chain hashes
 uint64_t cluster_held(struct cluster_fixture *fixture, unsigned index, uint16_t actor);
+
+// The bytes that the node has received on its open connections.
+uint64_t cluster_fed_bytes(const struct cluster_fixture *fixture, unsigned index);

@@ -166,18 +166,6 @@ START_TEST(a_connection_may_be_cut_at_any_byte)
 }
 END_TEST
 
-static uint64_t fed_bytes(const struct cluster_fixture *fixture, unsigned index)
-{
-    uint64_t bytes = 0;
-    for (unsigned i = 0; i < CLUSTER_PIPES_MAX; i++) {
-        for (unsigned side = 0; side < 2 && fixture->pipes[i].is_open; side++) {
-            const struct cluster_end *end = &fixture->pipes[i].ends[side];
-            bytes += end->node->index == index ? end->fed_bytes : 0;
-        }
-    }
-    return bytes;
-}
-
 static void produce_four_credits(struct cluster_fixture *fixture)
 {
     for (unsigned i = 0; i < 40; i++) {
@@ -192,14 +180,15 @@ START_TEST(chunks_are_sent_within_credit)
     begin(&fixture, 2, SECRET);
     cluster_pass_ms(&fixture, 10);
     produce_four_credits(&fixture); // widens the window
-    const uint64_t before = fed_bytes(&fixture, 1);
-    const uint64_t applied = scripted.applied;
+    const uint64_t before = cluster_fed_bytes(&fixture, 1);
+    scripted.applied = 0;
     fixture.nodes[1].is_store_frozen = true;
     produce_four_credits(&fixture);
-    // One frame may go beyond, and there are heads.
-    ck_assert_uint_gt(fed_bytes(&fixture, 1) - before, PEER_CREDIT_BYTES);
-    ck_assert_uint_lt(fed_bytes(&fixture, 1) - before, PEER_CREDIT_BYTES + 3 * PEER_FRAME_BYTES);
-    ck_assert_uint_eq(scripted.applied, applied);
+    ck_assert_uint_gt(cluster_fed_bytes(&fixture, 1) - before,
+                      PEER_CREDIT_BYTES); // a frame goes beyond
+    ck_assert_uint_lt(cluster_fed_bytes(&fixture, 1) - before,
+                      PEER_CREDIT_BYTES + 3 * PEER_FRAME_BYTES);
+    ck_assert_uint_eq(scripted.applied, 0);
     fixture.nodes[1].is_store_frozen = false;
     cluster_settle(&fixture);
     ck_assert(cluster_is_equal(&fixture));
@@ -214,11 +203,8 @@ START_TEST(what_is_dropped_is_credited)
     begin(&fixture, 2, SECRET);
     scripted.drops_chunks = true;
     cluster_pass_ms(&fixture, 10);
-    for (unsigned i = 0; i < 40; i++) {
-        cluster_produce(&fixture, 0, 100, 4000);
-        cluster_settle(&fixture);
-    }
-    ck_assert_uint_gt(fed_bytes(&fixture, 1), 40 * 100 * 4000);
+    produce_four_credits(&fixture);
+    ck_assert_uint_gt(cluster_fed_bytes(&fixture, 1), 40 * 100 * 4000);
     ck_assert_uint_eq(cluster_held(&fixture, 1, 1), 0);
     cluster_fixture_deinit(&fixture);
 }
