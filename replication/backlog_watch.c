@@ -662,9 +662,10 @@ bool backlog_watch_should_step_back(const struct backlog_watch *watch)
 void backlog_watch_raise_alarm(const struct backlog_watch *watch, struct alarm_set *set)
 {
     if (is_delayed(watch, &watch->sending, ALARM_MS)) {
-        alarm_raise(set, ALARM_SEND_BACKLOG, 0,
-                    "this node has more new events than its links carry, so it refuses numbered "
-                    "produces until a majority has them. Send those to another node, and import "
-                    "with --replicas 2");
+        alarm_raise(
+            set, ALARM_SEND_BACKLOG, 0,
+            "this node has more new events than its links carry, so it refuses numbered "
+            "produces until a majority has them. Send those to a node outside its site, and "
+            "import with --replicas 2, or 3 among five members");
     }
 }

@@ -240,11 +240,12 @@ void replica_series_why_not(const struct replica *replica, struct reason *why_ou
     } else if (say_who_is_full(replica, why_out)) {
         return;
     } else if (available < voters_majority(voters)) {
-        (void)reason_set(why_out, 0,
-                         "this node reaches %u of %u voters, and numbered events need %u: start "
-                         "the missing voters (see weir cluster status), use another node, or if "
-                         "they are gone for good, run weir cluster retire ACTOR --force",
-                         available, voters->count, voters_majority(voters));
+        (void)reason_set(
+            why_out, 0,
+            "this node reaches %u of %u voters, and numbered events need %u: start "
+            "or reconnect the missing voters (see weir cluster status), use another "
+            "node, or if they are gone for good, run weir cluster retire ACTOR --force",
+            available, voters->count, voters_majority(voters));
     } else if (series->log.is_series_damaged) {
         (void)reason_set(why_out, 0,
                          "numbered events are damaged on this node, so it cannot lead: see the "

@@ -28,6 +28,7 @@
 #include "client-cli/consume/mark_line.h"
 #include "client-cli/consume/restored_cursor.h"
 #include "client-cli/subscriptions/group_member.h"
+#include "proto/model/numbered.h"
 #include "proto/text/final.h"
 
 enum {
@@ -269,9 +270,15 @@ static void say_waiting(struct consumer *consumer, uint16_t actor)
     consumer->waited_printed = consumer->printed;
     consumer->wait_remark_due = instant_add(clock_now(), duration_ms(WAIT_REMARK_PERIOD_MS));
     progress_clear(&consumer->progress);
+    if (actor >= SERIES_ACTOR_MIN) {
+        cli_remark(consumer->cli, "stable order is waiting for the leader of numbered events; "
+                                  "`weir cluster status' shows why");
+        return;
+    }
     cli_remark(consumer->cli,
-               "stable order is waiting for actor %u; `weir cluster status' shows why. Start or "
-               "reconnect that member. If it is gone for good, run `weir cluster retire %u'",
+               "stable order is waiting for actor %u; `weir cluster status' shows why. If that "
+               "member is linked, its events are on their way. Otherwise start or reconnect it, or "
+               "if it is gone for good, run `weir cluster retire %u'",
                actor, actor);
 }
 

@@ -18,7 +18,7 @@
 
 static const char SENDING[] =
     "this node is still sending earlier events to the other members; use another node, or wait. "
-    "An import with --replicas 2 builds up no such backlog";
+    "An import with --replicas 2, or 3 among five members, builds up no such backlog";
 static const char SPREADING[] = "this node has events of another node that most members still "
                                 "lack; use another node, or wait";
 static const char FETCHING[] =
