@@ -1,8 +1,10 @@
-// A cursor has a source for each group of the namespaces that its filter matches. It reads one
-// window of all sources at a time and sorts those hits, so it reads nothing far ahead. It is opened
-// only when that promises to be cheaper than scanning the log: estimates say how many chunks would
-// be fetched, and the groups how many blocks looked at. The cost of the scan also limits the walk
-// through the names.
+// A cursor has a source for each group of the namespaces that its filter matches. It reads the
+// places of all sources at one window at a time, so it reads nothing far ahead. A place may reach
+// beyond the next one, so hits are pending until no unread place can lie before them.
+//
+// A cursor is opened only when that promises to be cheaper than scanning the log: estimates say how
+// many chunks would be fetched, and the groups how many blocks looked at. The cost of the scan also
+// limits the walk through the names.
 
 #include "storage/index/internal.h"
 
@@ -26,12 +28,6 @@ enum { COST_SCAN_EVENT = 50, COST_SCAN_CHUNK = 300, COST_HIT = 8000, COST_BLOCK 
 enum { COST_NAME = 2000 }; // with its share of the estimate, the source and the first seek
 enum { COST_DECODED_HIT = 100 };
 
-// Sorted hits, which are taken from one end.
-struct hit_range {
-    const struct index_hit *begin;
-    const struct index_hit *end;
-};
-
 struct index_cursor {
     struct index *index;
     uint32_t generation;
@@ -41,10 +37,11 @@ struct index_cursor {
     struct index_source *sources;
     uint32_t sources_count;
     struct buffer tail_hits; // struct index_hit: those that are not on the disk, sorted
-    struct hit_range tail;   // of them, in the windows that are not read yet
-    struct hit_range window; // of read.hits, not taken yet
-    uint64_t first;          // of the last seek
-    uint32_t windows_count;  // that were read since then
+    struct buffer pending; // struct index_hit: read and not taken, sorted so that the next is last
+    uint64_t window;       // the nearest at which a source stands
+    bool has_window;
+    uint64_t first;         // of the last seek
+    uint32_t windows_count; // that were read since then
     bool may_pause;
     bool is_placed;
     int failed;
@@ -292,6 +289,7 @@ void index_cursor_close(struct index_cursor *cursor)
     free(cursor->sources);
     version_vector_deinit(&cursor->watermark);
     buffer_deinit(&cursor->tail_hits);
+    buffer_deinit(&cursor->pending);
     buffer_deinit(&cursor->read.hits);
     buffer_deinit(&cursor->read.value);
     index_view_release(cursor->index, cursor->view);
@@ -300,32 +298,71 @@ void index_cursor_close(struct index_cursor *cursor)
 
 // --- Moving --------------------------------------------------------------------------------------
 
-static struct hit_range range_of(const struct buffer *hits)
+// Merges sorted hits into the pending ones, except those before the seek. Pending hits beyond the
+// farthest of them do not move, so a wide place costs nothing while narrow ones are read inside it.
+static int pending_add(struct index_cursor *cursor, const struct buffer *sorted)
 {
-    const struct index_hit *begin = (const struct index_hit *)(const void *)hits->data;
-    return (struct hit_range){begin, begin ? begin + hits->length / sizeof *begin : NULL};
-}
-
-// Returns NULL if the range is empty.
-static const struct index_hit *range_peek(struct hit_range range, enum index_direction direction)
-{
-    if (range.begin == range.end) {
-        return NULL;
+    const enum index_direction direction = cursor->read.direction;
+    const bool is_forward = direction == INDEX_FORWARD;
+    const struct index_hit *hits = (const void *)sorted->data;
+    size_t count = sorted->length / sizeof *hits;
+    while (count > 0 &&
+           index_is_before(direction, hits[is_forward ? 0 : count - 1].first, cursor->first)) {
+        hits += is_forward;
+        count--;
     }
-    return direction == INDEX_FORWARD ? range.begin : range.end - 1;
-}
-
-static const struct index_hit *range_take(struct hit_range *range, enum index_direction direction)
-{
-    if (range->begin == range->end) {
-        return NULL;
+    int err = buffer_reserve(&cursor->pending, count * sizeof *hits);
+    if (err) {
+        return err;
     }
-    return direction == INDEX_FORWARD ? range->begin++ : --range->end;
+    struct index_hit *pending = (void *)cursor->pending.data;
+    size_t unmoved = cursor->pending.length / sizeof *hits;
+    cursor->pending.length += count * sizeof *hits;
+    for (size_t i = 0; i < count; i++) {
+        const struct index_hit *hit = &hits[is_forward ? i : count - 1 - i];
+        const size_t left = count - i;
+        while (unmoved > 0 && (index_hit_compare(&pending[unmoved - 1], hit) < 0) == is_forward) {
+            unmoved--;
+            pending[unmoved + left] = pending[unmoved];
+        }
+        pending[unmoved + left - 1] = *hit;
+    }
+    return 0;
 }
 
-static bool is_before(enum index_direction direction, uint64_t a, uint64_t b)
+// Takes the next pending hit. False if there is none, or if an unread place may precede it.
+static bool pending_take(struct index_cursor *cursor, struct index_hit *hit_out)
 {
-    return direction == INDEX_FORWARD ? a < b : a > b;
+    const struct index_hit *pending = (const void *)cursor->pending.data;
+    size_t count = cursor->pending.length / sizeof *pending;
+    if (count == 0) {
+        return false;
+    }
+    struct index_hit hit = pending[count - 1];
+    if (cursor->has_window && !index_is_before(cursor->read.direction,
+                                               hit.first >> POSTING_WINDOW_BITS, cursor->window)) {
+        return false;
+    }
+    for (; count > 0 && index_hit_compare(&pending[count - 1], &hit) == 0; count--) {
+        hit.positions |= pending[count - 1].positions;
+    }
+    cursor->pending.length = count * sizeof *pending;
+    *hit_out = hit;
+    return true;
+}
+
+static void find_window(struct index_cursor *cursor)
+{
+    const enum index_direction direction = cursor->read.direction;
+    cursor->has_window = false;
+    for (uint32_t i = 0; i < cursor->sources_count; i++) {
+        uint64_t window;
+        if (index_source_window(&cursor->sources[i], direction, &window) &&
+            (!cursor->has_window || index_is_before(direction, window, cursor->window))) {
+            cursor->window = window;
+            cursor->has_window = true;
+        }
+    }
 }
 
 static int cursor_seek(struct index_cursor *cursor, uint64_t first, enum index_direction direction)
@@ -333,18 +370,14 @@ static int cursor_seek(struct index_cursor *cursor, uint64_t first, enum index_d
     cursor->first = first;
     cursor->read.direction = direction;
     cursor->windows_count = 0;
-    cursor->window = (struct hit_range){0};
-    cursor->tail = range_of(&cursor->tail_hits);
     cursor->is_placed = true;
-    cursor->failed = 0;
-    const struct index_hit *hit;
-    while ((hit = range_peek(cursor->tail, direction)) && is_before(direction, hit->first, first)) {
-        (void)range_take(&cursor->tail, direction);
-    }
+    buffer_clear(&cursor->pending);
+    cursor->failed = pending_add(cursor, &cursor->tail_hits);
     for (uint32_t i = 0; !cursor->failed && i < cursor->sources_count; i++) {
         cursor->failed =
             index_source_seek(&cursor->sources[i], &cursor->read, first >> POSTING_WINDOW_BITS);
     }
+    find_window(cursor);
     return cursor->failed;
 }
 
@@ -369,50 +402,23 @@ int index_cursor_seek_backward(struct index_cursor *cursor, uint64_t first)
     return cursor_seek_locked(cursor, first, INDEX_BACKWARD);
 }
 
-// Finds the nearest window in which the tail or a source may have hits. False if there is none.
-static bool find_window(const struct index_cursor *cursor, uint64_t *window_out)
-{
-    const enum index_direction direction = cursor->read.direction;
-    const struct index_hit *hit = range_peek(cursor->tail, direction);
-    bool is_found = hit != NULL;
-    *window_out = hit ? hit->first >> POSTING_WINDOW_BITS : 0;
-    for (uint32_t i = 0; i < cursor->sources_count; i++) {
-        uint64_t window;
-        if (index_source_window(&cursor->sources[i], direction, &window) &&
-            (!is_found || is_before(direction, window, *window_out))) {
-            *window_out = window;
-            is_found = true;
-        }
-    }
-    return is_found;
-}
-
-// After an error the window has no hits, because a part of them must not pass for the whole.
-static int read_window(struct index_cursor *cursor, uint64_t window)
+// After an error the cursor gives no more hits, because a part of them must not pass for the whole.
+static int read_window(struct index_cursor *cursor)
 {
     struct source_read *read = &cursor->read;
-    int err = 0;
-    cursor->window = (struct hit_range){0};
+    const uint64_t window = cursor->window;
     buffer_clear(&read->hits);
-    for (uint32_t i = 0; !err && i < cursor->sources_count; i++) {
-        uint64_t next;
-        if (index_source_window(&cursor->sources[i], read->direction, &next) && next == window) {
-            err = index_source_read(&cursor->sources[i], read);
+    for (uint32_t i = 0; i < cursor->sources_count; i++) {
+        int err = index_source_read(&cursor->sources[i], read, window);
+        if (err) {
+            return err;
         }
     }
-    const struct index_hit *hit;
-    while (!err && (hit = range_peek(cursor->tail, read->direction)) &&
-           hit->first >> POSTING_WINDOW_BITS == window) {
-        err = buffer_append(&read->hits, bytes_of(hit, sizeof *hit));
-        (void)range_take(&cursor->tail, read->direction);
-    }
-    if (err) {
-        return err;
-    }
-    index_hits_sort(&read->hits);
-    cursor->window = range_of(&read->hits);
+    find_window(cursor);
+    assert(!cursor->has_window || index_is_before(read->direction, window, cursor->window));
     cursor->windows_count++;
-    return 0;
+    index_hits_sort(&read->hits);
+    return pending_add(cursor, &read->hits);
 }
 
 // A caller may seek again after each pause, back to a chunk that began in the previous window. Two
@@ -427,25 +433,23 @@ static int cursor_take(struct index_cursor *cursor, struct index_hit *hit_out)
 {
     const enum index_direction direction = cursor->read.direction;
     while (!cursor->failed) {
-        const struct index_hit *hit;
-        while ((hit = range_take(&cursor->window, direction))) {
-            if (!is_before(direction, hit->first, cursor->first) &&
-                hit->first <= version_vector_get(&cursor->watermark, hit->actor)) {
-                *hit_out = *hit;
+        struct index_hit hit;
+        while (pending_take(cursor, &hit)) {
+            if (hit.first <= version_vector_get(&cursor->watermark, hit.actor)) {
+                *hit_out = hit;
                 return 0;
             }
         }
-        uint64_t window;
-        if (!find_window(cursor, &window)) {
+        if (!cursor->has_window) {
             return INDEX_END;
         }
         if (must_pause(cursor)) {
-            uint64_t first = window << POSTING_WINDOW_BITS;
+            uint64_t first = cursor->window << POSTING_WINDOW_BITS;
             uint64_t last = first | (((uint64_t)1 << POSTING_WINDOW_BITS) - 1);
             *hit_out = (struct index_hit){.first = direction == INDEX_FORWARD ? first : last};
             return INDEX_PAUSE;
         }
-        cursor->failed = read_window(cursor, window);
+        cursor->failed = read_window(cursor);
     }
     return cursor->failed;
 }

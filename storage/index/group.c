@@ -7,7 +7,7 @@ static int block_read(struct group_read *read, const struct block_place *place, 
                       struct posting_block *block_out)
 {
     struct posting_key key = {
-        .window = place->window, .group = read->group, .part = place->part, .slot = slot};
+        .window = place->windows.first, .group = read->group, .part = place->part, .slot = slot};
     uint8_t bytes[POSTING_KEY_LENGTH];
     posting_key_encode(&key, bytes);
     buffer_clear(&read->value);
@@ -16,7 +16,7 @@ static int block_read(struct group_read *read, const struct block_place *place, 
         return ERR_CORRUPT;
     }
     return result ? result
-                  : posting_block_parse(buffer_bytes(&read->value), place->window, block_out);
+                  : posting_block_parse(buffer_bytes(&read->value), place->windows, block_out);
 }
 
 static int block_visit(struct group_read *read, struct posting_block *block)

@@ -9,11 +9,13 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "proto/base/planted.h"
 #include "storage/index/row_tail.h"
 
 enum {
     PART_EVENTS_MIN = 1 << (POSTING_WINDOW_BITS - 1),
     PART_EVENTS_MAX = 1 << (POSTING_WINDOW_BITS + 1),
+    PLACE_EVENTS_MAX = IS_CHECKED ? 64 : 1 << 16,
 };
 
 static const struct name_table NO_TABLE;
@@ -261,6 +263,7 @@ int index_open(struct disk *disk, uint64_t memory_bytes_max, uint64_t seed,
     index->seed = seed;
     index->part_events_min = PART_EVENTS_MIN;
     index->part_events_max = PART_EVENTS_MAX;
+    index->place_events_max = PLACE_EVENTS_MAX;
     index->known = NO_TABLE;
     index->fresh = NO_TABLE;
     pthread_mutex_init(&index->lock, NULL);

@@ -39,6 +39,7 @@ struct index_state {
     uint32_t places_count; // in the last sheet
     uint32_t sheets_count; // full ones
     uint32_t sheets_capacity;
+    bool has_wide_places; // of more than one window, which need the newest format
     struct sheet_bounds *sheets;
     struct version_vector vector;
 };
@@ -87,7 +88,7 @@ struct accumulator {
     size_t timer_records;
     uint64_t ordinal;
     struct version_vector vector;
-    bool is_window_full; // the last chunk ends its window
+    bool is_window_full; // the last chunk ends its window, or the counters have jumped out of one
 };
 
 void accumulator_deinit(struct accumulator *added);
@@ -206,11 +207,12 @@ struct index {
     struct disk *disk;
     uint64_t memory_bytes_max;
     uint64_t seed;
-    uint32_t part_events_min; // a part is written at the end of a window from here on
-    uint32_t part_events_max; // and anyway from here on
-    int failed;               // a failed write: nothing goes on
-    struct index_state state; // on the disk
-    struct sheet *sheet;      // the last one, as on the disk
+    uint32_t part_events_min;  // a part is written at the end of a window from here on
+    uint32_t part_events_max;  // and anyway from here on
+    uint32_t place_events_max; // of a place that has more than one window
+    int failed;                // a failed write: nothing goes on
+    struct index_state state;  // on the disk
+    struct sheet *sheet;       // the last one, as on the disk
     struct accumulator added;
     struct part_scratch scratch;
     struct name_table known;   // names on the disk, as many as there is memory for
@@ -341,9 +343,9 @@ int index_select(struct index *index, const struct index_view *view, const struc
 
 enum { SHEET_PLACES = 64 };
 
-// One window of one part.
+// The chunks of one part that begin in these windows. Places of different parts may overlap.
 struct block_place {
-    uint64_t window;
+    struct window_span windows;
     uint32_t part;
 };
 
@@ -379,6 +381,11 @@ struct index_extent {
 
 enum index_direction { INDEX_FORWARD, INDEX_BACKWARD };
 
+static inline bool index_is_before(enum index_direction direction, uint64_t a, uint64_t b)
+{
+    return direction == INDEX_FORWARD ? a < b : a > b;
+}
+
 // A read of one group's blocks.
 struct group_read {
     struct disk *disk;
@@ -391,8 +398,8 @@ struct group_read {
     struct buffer value; // scratch; the caller frees it
 };
 
-// The places (struct block_place) in these windows where the group has blocks, in order of windows
-// and parts. All there are, or an error.
+// The places (struct block_place) that overlap these windows and in which the group has blocks, in
+// order of first windows and parts. All there are, or an error.
 int index_places_find(struct group_read *read, const struct index_extent *extent,
                       uint64_t window_first, uint64_t window_last,
                       struct buffer *places_out) MUST_CHECK;
@@ -434,12 +441,12 @@ int index_group_estimate(struct disk *disk, const struct index_view *view, const
 // members and extent.
 struct index_source {
     uint32_t group;
-    uint64_t window_next; // where to look for further places
+    uint64_t window_sought; // by the last seek
+    uint64_t window_next;   // where to look for further places
     struct index_extent extent;
     uint64_t members[GROUP_BITMAP_WORDS];
-    struct buffer places; // struct block_place, the next to read, in order of windows
-    size_t places_from;   // what is left of them
-    size_t places_to;
+    struct buffer places; // struct block_place, the next to read, in the direction of the read
+    size_t places_from;   // those before it were read
 };
 
 // A read of sources.
@@ -455,12 +462,21 @@ struct source_read {
 // Puts the source at its first window from this one on, in the direction of the read.
 int index_source_seek(struct index_source *source, struct source_read *read,
                       uint64_t window) MUST_CHECK;
-// The window at which the source stands. False if it has none left.
+// The window at which the source stands: no unread hit precedes it. False if it has none left.
 bool index_source_window(const struct index_source *source, enum index_direction direction,
                          uint64_t *window_out);
-// Appends the hits of that window to the read's, in no order, and moves to the next window.
-int index_source_read(struct index_source *source, struct source_read *read) MUST_CHECK;
+// If the source stands at `window`, appends the hits of its places there to the read's, in no
+// order, and moves on. They may lie in later windows too, and after a seek in earlier ones.
+int index_source_read(struct index_source *source, struct source_read *read,
+                      uint64_t window) MUST_CHECK;
 void index_source_deinit(struct index_source *source);
+
+// Orders hits by chunk key.
+static inline int index_hit_compare(const struct index_hit *a, const struct index_hit *b)
+{
+    return event_id_compare((struct event_id){.counter = a->first, .actor = a->actor},
+                            (struct event_id){.counter = b->first, .actor = b->actor});
+}
 
 // Sorts `hits` (struct index_hit) by chunk key, and leaves one hit for each chunk.
 void index_hits_sort(struct buffer *hits);

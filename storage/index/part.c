@@ -1,7 +1,13 @@
-// A part is everything accumulated, window by window, sorted by number: one pass over it builds
-// the blocks. A namespace with many events in a window gets a block of its own, so that reading one
+// A part is everything accumulated, place by place, sorted by number: one pass over it builds
+// the blocks. A namespace with many events in a place gets a block of its own, so that reading one
 // with few events does not read past those with many; the others of a group share one, which names
 // those, and is there even if nothing else is in it.
+//
+// Thinly filled windows share a place, so that a read costs no more when the counters jump. A
+// cursor must read all the places that overlap its position, so they must be few. Therefore a place
+// crosses a gap only where one of its actors does: the parts divide each actor's counters among
+// them, so no more places reach across a window than there are actors. Otherwise each part would
+// reach from a backlog to the newest events.
 //
 // Order of writing: rows, intent, names, blocks, sheets of places, state. A crash can leave a
 // prefix of that. The next run puts the same chunks into a part with a new number.
@@ -13,10 +19,10 @@
 
 enum { OWN_BLOCK_EVENTS_MIN = 32 };
 
-// One window of the part that is written.
-struct part_window {
+// One place of the part that is written.
+struct part_place {
     struct index *index;
-    uint64_t window;
+    struct window_span windows;
     const struct chunk_record *chunks;
     size_t chunks_count;
     uint64_t timestamp_base_ms;
@@ -56,14 +62,14 @@ static int touches_reserve(struct part_scratch *scratch, size_t count)
     return 0;
 }
 
-static int block_put(const struct part_window *window, const struct posting_builder *builder,
+static int block_put(const struct part_place *place, const struct posting_builder *builder,
                      uint32_t group, uint16_t slot)
 {
-    struct index *index = window->index;
+    struct index *index = place->index;
     struct posting_key key = {
         .group = group,
         .slot = slot,
-        .window = window->window,
+        .window = place->windows.first,
         .part = index->state.parts,
     };
     uint8_t key_bytes[POSTING_KEY_LENGTH];
@@ -77,10 +83,10 @@ static int block_put(const struct part_window *window, const struct posting_buil
 }
 
 // The events of one number into one block's next section.
-static int section_add(const struct part_window *window, struct posting_builder *builder,
+static int section_add(const struct part_place *place, struct posting_builder *builder,
                        const struct event_record *events, size_t count)
 {
-    struct part_scratch *scratch = &window->index->scratch;
+    struct part_scratch *scratch = &place->index->scratch;
     int err = touches_reserve(scratch, count);
     if (err) {
         return err;
@@ -89,14 +95,14 @@ static int section_add(const struct part_window *window, struct posting_builder 
     uint64_t bytes = 0;
     uint32_t chunk_before = UINT32_MAX;
     for (size_t i = 0; i < count; i++) {
-        uint32_t place = events[i].place >> 6;
-        if (place != chunk_before) {
-            const struct chunk_record *chunk = &window->chunks[place];
+        uint32_t chunk_at = events[i].place >> 6;
+        if (chunk_at != chunk_before) {
+            const struct chunk_record *chunk = &place->chunks[chunk_at];
             scratch->touches[touches_count++] = (struct posting_touch){
                 .hit = {.first = chunk->first, .actor = chunk->actor},
                 .timestamp_ms = chunk->timestamp_ms,
             };
-            chunk_before = place;
+            chunk_before = chunk_at;
         }
         scratch->touches[touches_count - 1].hit.positions |= (uint64_t)1 << (events[i].place & 63);
         bytes += events[i].bytes;
@@ -105,38 +111,38 @@ static int section_add(const struct part_window *window, struct posting_builder 
     return posting_builder_add(builder, member, scratch->touches, touches_count, bytes);
 }
 
-static int own_block_write(const struct part_window *window, const struct event_record *events,
+static int own_block_write(const struct part_place *place, const struct event_record *events,
                            size_t count)
 {
-    posting_builder_add_own(&window->index->scratch.shared,
+    posting_builder_add_own(&place->index->scratch.shared,
                             (uint8_t)(events[0].number % GROUP_MEMBERS));
-    struct posting_builder *own = &window->index->scratch.own;
+    struct posting_builder *own = &place->index->scratch.own;
     uint32_t group = events[0].number / GROUP_MEMBERS;
     uint16_t slot = (uint16_t)(POSTING_SLOT_OWN + events[0].number % GROUP_MEMBERS);
-    posting_builder_begin(own, window->window, window->timestamp_base_ms, window->actor);
-    int err = section_add(window, own, events, count);
-    return err ? err : block_put(window, own, group, slot);
+    posting_builder_begin(own, place->windows, place->timestamp_base_ms, place->actor);
+    int err = section_add(place, own, events, count);
+    return err ? err : block_put(place, own, group, slot);
 }
 
-static int shared_block_end(const struct part_window *window, uint32_t group)
+static int shared_block_end(const struct part_place *place, uint32_t group)
 {
-    struct posting_builder *shared = &window->index->scratch.shared;
-    struct sheet *sheet = window->index->scratch.sheet;
+    struct posting_builder *shared = &place->index->scratch.shared;
+    struct sheet *sheet = place->index->scratch.sheet;
     int err = 0;
     if (shared->members_count + shared->own_count > 0) {
         sheet->blocks[group] |= (uint64_t)1 << (sheet->places_count - 1);
-        err = block_put(window, shared, group, POSTING_SLOT_SHARED);
+        err = block_put(place, shared, group, POSTING_SLOT_SHARED);
     }
-    posting_builder_begin(shared, window->window, window->timestamp_base_ms, window->actor);
+    posting_builder_begin(shared, place->windows, place->timestamp_base_ms, place->actor);
     return err;
 }
 
-static int blocks_write(const struct part_window *window, const struct event_record *events,
+static int blocks_write(const struct part_place *place, const struct event_record *events,
                         size_t count)
 {
-    struct posting_builder *shared = &window->index->scratch.shared;
+    struct posting_builder *shared = &place->index->scratch.shared;
     uint32_t group = 0;
-    posting_builder_begin(shared, window->window, window->timestamp_base_ms, window->actor);
+    posting_builder_begin(shared, place->windows, place->timestamp_base_ms, place->actor);
     size_t i = 0;
     while (i < count) {
         uint32_t number = events[i].number;
@@ -146,27 +152,27 @@ static int blocks_write(const struct part_window *window, const struct event_rec
         }
         int err = 0;
         if (number / GROUP_MEMBERS != group) {
-            err = shared_block_end(window, group);
+            err = shared_block_end(place, group);
             group = number / GROUP_MEMBERS;
         }
         if (!err) {
-            err = end - i >= OWN_BLOCK_EVENTS_MIN
-                      ? own_block_write(window, events + i, end - i)
-                      : section_add(window, shared, events + i, end - i);
+            err = end - i >= OWN_BLOCK_EVENTS_MIN ? own_block_write(place, events + i, end - i)
+                                                  : section_add(place, shared, events + i, end - i);
         }
         if (err) {
             return err;
         }
         i = end;
     }
-    return shared_block_end(window, group);
+    return shared_block_end(place, group);
 }
 
-static int window_write(struct index *index, const struct chunk_record *chunks, size_t count)
+static int place_write(struct index *index, struct window_span windows,
+                       const struct chunk_record *chunks, size_t count)
 {
-    struct part_window window = {
+    struct part_place place = {
         .index = index,
-        .window = chunks[0].first >> POSTING_WINDOW_BITS,
+        .windows = windows,
         .chunks = chunks,
         .chunks_count = count,
         .timestamp_base_ms = UINT64_MAX,
@@ -175,11 +181,11 @@ static int window_write(struct index *index, const struct chunk_record *chunks, 
     size_t events = 0;
     for (size_t i = 0; i < count; i++) {
         events += chunks[i].count;
-        if (chunks[i].timestamp_ms < window.timestamp_base_ms) {
-            window.timestamp_base_ms = chunks[i].timestamp_ms;
+        if (chunks[i].timestamp_ms < place.timestamp_base_ms) {
+            place.timestamp_base_ms = chunks[i].timestamp_ms;
         }
-        if (chunks[i].actor != window.actor) {
-            window.actor = 0;
+        if (chunks[i].actor != place.actor) {
+            place.actor = 0;
         }
     }
     struct part_scratch *scratch = &index->scratch;
@@ -189,13 +195,13 @@ static int window_write(struct index *index, const struct chunk_record *chunks, 
     }
     struct event_record *sorted = event_records_sort(index->added.events, chunks, count,
                                                      scratch->events[0], scratch->events[1]);
-    return blocks_write(&window, sorted, events);
+    return blocks_write(&place, sorted, events);
 }
 
 // Begins a place in the last sheet, or in a new one.
-static int place_begin(struct index *index, struct index_state *state, uint64_t window)
+static int place_begin(struct index *index, struct index_state *state, struct window_span windows)
 {
-    struct block_place place = {.window = window, .part = index->state.parts};
+    struct block_place place = {.windows = windows, .part = index->state.parts};
     struct sheet *sheet = index->scratch.sheet;
     if (sheet->places_count == SHEET_PLACES) {
         int err = index_sheet_put(index, state->sheets_count, sheet);
@@ -207,27 +213,61 @@ static int place_begin(struct index *index, struct index_state *state, uint64_t 
         }
     }
     sheet_add(index->scratch.sheet, &place);
+    state->has_wide_places |= windows.last > windows.first;
     return 0;
 }
 
-static int windows_write(struct index *index, struct index_state *state)
+static uint64_t window_of(const struct chunk_record *chunk)
+{
+    return chunk->first >> POSTING_WINDOW_BITS;
+}
+
+// The counter up to which the chunk's actor goes on in this part. A chunk that was passed over in
+// an earlier part stands alone.
+static uint64_t reach_of(const struct index *index, const struct chunk_record *chunk)
+{
+    bool is_late = chunk->first <= version_vector_get(&index->state.vector, chunk->actor);
+    return is_late ? chunk->first : version_vector_get(&index->added.vector, chunk->actor);
+}
+
+// How many of these sorted chunks the next place takes: one or more whole windows.
+static size_t place_length(const struct index *index, const struct chunk_record *chunks,
+                           size_t count)
+{
+    size_t length = 0;
+    size_t events = 0;
+    uint64_t reach = chunks[0].first;
+    while (length < count && chunks[length].first <= reach) {
+        size_t end = length;
+        for (; end < count && window_of(&chunks[end]) == window_of(&chunks[length]); end++) {
+            uint64_t own = reach_of(index, &chunks[end]);
+            reach = own > reach ? own : reach;
+            events += chunks[end].count;
+        }
+        if (length > 0 && events > index->place_events_max) {
+            break;
+        }
+        length = end;
+    }
+    assert(length > 0);
+    return length;
+}
+
+static int places_write(struct index *index, struct index_state *state)
 {
     struct chunk_record *chunks = index->added.chunks;
     size_t count = index->added.chunks_count;
     chunk_records_sort(chunks, count);
-    size_t i = 0;
-    while (i < count) {
-        uint64_t window = chunks[i].first >> POSTING_WINDOW_BITS;
-        size_t end = i + 1;
-        while (end < count && chunks[end].first >> POSTING_WINDOW_BITS == window) {
-            end++;
-        }
-        int err = place_begin(index, state, window);
-        err = err ? err : window_write(index, chunks + i, end - i);
+    while (count > 0) {
+        size_t length = place_length(index, chunks, count);
+        struct window_span windows = {window_of(&chunks[0]), window_of(&chunks[length - 1])};
+        int err = place_begin(index, state, windows);
+        err = err ? err : place_write(index, windows, chunks, length);
         if (err) {
             return err;
         }
-        i = end;
+        chunks += length;
+        count -= length;
     }
     return 0;
 }
@@ -281,7 +321,7 @@ static int part_put(struct index *index, struct index_state *state)
     err = err || scratch->sheet ? err : ERR_MEMORY;
     err = err ? err : intent_put(index);
     err = err ? err : index_numbers_put(index);
-    err = err ? err : windows_write(index, state);
+    err = err ? err : places_write(index, state);
     err = err ? err : index_sheet_put(index, state->sheets_count, scratch->sheet);
     return err ? err : state_put(index, state);
 }

@@ -1,14 +1,15 @@
 // A reader must not believe that a group has no blocks in a window because the disk shows none. So
-// it is told what there is: a place is one window of one part, 64 places are a sheet, and a page of
-// a sheet says for each of 64 groups in which of the places it has blocks. How many sheets there
-// are, what windows and parts they span and how many groups they know is in the state, in memory.
-// From there on every key is known before it is read, and one that is missing is damage.
+// it is told what there is: a place is a span of windows of one part, 64 places are a sheet, and a
+// page of a sheet says for each of 64 groups in which of the places it has blocks. How many sheets
+// there are, what windows and parts they span and how many groups they know is in the state, in
+// memory. From there on every key is known before it is read, and one that is missing is damage.
 //
 // The last sheet, which is not full, is in memory, too. It is written with each part, and never
 // changed once it is full; so a reader may look at pages at any time, whatever was added since.
 //
-// Page: places (1), then window and part of each (varints), then 8 bytes for each group,
-// big-endian: bit i for place i.
+// Page: places (1), then first window and part of each (varints), then 8 bytes for each group,
+// big-endian: bit i for place i. If any place has several windows, 128 is added to the first byte,
+// and each place has a third varint: its last window above its first.
 
 #include "storage/index/internal.h"
 
@@ -20,7 +21,8 @@
 enum {
     PAGE_KEY_LENGTH = 8,
     PAGE_GROUPS = 64,
-    PAGE_BYTES_MAX = 1 + 2 * SHEET_PLACES * VARINT_LENGTH_MAX + 8 * PAGE_GROUPS,
+    PAGE_IS_WIDE = 128,
+    PAGE_BYTES_MAX = 1 + 3 * SHEET_PLACES * VARINT_LENGTH_MAX + 8 * PAGE_GROUPS,
 };
 
 static void page_key(uint32_t sheet, uint32_t page, uint8_t out[PAGE_KEY_LENGTH])
@@ -71,23 +73,36 @@ void sheet_add(struct sheet *sheet, const struct block_place *place)
     assert(sheet->places_count < SHEET_PLACES && place->part >= bounds->part_last);
     sheet->places[sheet->places_count++] = *place;
     bounds->part_last = place->part;
-    if (place->window < bounds->window_first) {
-        bounds->window_first = place->window;
+    if (place->windows.first < bounds->window_first) {
+        bounds->window_first = place->windows.first;
     }
-    if (place->window > bounds->window_last) {
-        bounds->window_last = place->window;
+    if (place->windows.last > bounds->window_last) {
+        bounds->window_last = place->windows.last;
     }
+}
+
+static uint8_t *places_put(uint8_t *out, const struct sheet *sheet)
+{
+    bool is_wide = false;
+    for (uint32_t i = 0; i < sheet->places_count; i++) {
+        is_wide |= sheet->places[i].windows.last > sheet->places[i].windows.first;
+    }
+    *out++ = (uint8_t)(sheet->places_count + (is_wide ? PAGE_IS_WIDE : 0));
+    for (uint32_t i = 0; i < sheet->places_count; i++) {
+        const struct block_place *place = &sheet->places[i];
+        out = varint_put(out, place->windows.first);
+        out = varint_put(out, place->part);
+        if (is_wide) {
+            out = varint_put(out, place->windows.last - place->windows.first);
+        }
+    }
+    return out;
 }
 
 int index_sheet_put(struct index *index, uint32_t number, const struct sheet *sheet)
 {
     uint8_t places[PAGE_BYTES_MAX];
-    uint8_t *at = places;
-    *at++ = (uint8_t)sheet->places_count;
-    for (uint32_t i = 0; i < sheet->places_count; i++) {
-        at = varint_put(at, sheet->places[i].window);
-        at = varint_put(at, sheet->places[i].part);
-    }
+    uint8_t *at = places_put(places, sheet);
     int err = 0;
     for (uint32_t from = 0; !err && from < sheet->bounds.groups; from += PAGE_GROUPS) {
         uint8_t key[PAGE_KEY_LENGTH];
@@ -105,6 +120,21 @@ int index_sheet_put(struct index *index, uint32_t number, const struct sheet *sh
 
 // --- Pages ---------------------------------------------------------------------------------------
 
+static bool place_take(const uint8_t **at, const uint8_t *end, bool is_wide,
+                       struct block_place *place_out)
+{
+    uint64_t first;
+    uint64_t part;
+    uint64_t further = 0;
+    if (!varint_take(at, end, &first) || !varint_take(at, end, &part) ||
+        (is_wide && !varint_take(at, end, &further)) || first > POSTING_WINDOW_MAX ||
+        further > POSTING_WINDOW_MAX - first || part > UINT32_MAX) {
+        return false;
+    }
+    *place_out = (struct block_place){.windows = {first, first + further}, .part = (uint32_t)part};
+    return true;
+}
+
 // The blocks of the groups in a page, of which there are `groups`, in the first `places_count`
 // places.
 static int page_decode(struct bytes value, uint32_t places_count, uint32_t groups,
@@ -112,17 +142,18 @@ static int page_decode(struct bytes value, uint32_t places_count, uint32_t group
 {
     const uint8_t *at = value.data;
     const uint8_t *end = value.data + value.length;
-    if (value.length == 0 || *at < places_count || *at > SHEET_PLACES) {
+    if (value.length == 0) {
         return ERR_CORRUPT;
     }
-    uint32_t written = *at++;
+    const bool is_wide = *at >= PAGE_IS_WIDE;
+    const uint32_t written = *at++ % PAGE_IS_WIDE;
+    if (written < places_count || written > SHEET_PLACES) {
+        return ERR_CORRUPT;
+    }
     for (uint32_t i = 0; i < written; i++) {
-        uint64_t part;
-        if (!varint_take(&at, end, &places[i].window) || !varint_take(&at, end, &part) ||
-            places[i].window > POSTING_WINDOW_MAX || part > UINT32_MAX) {
+        if (!place_take(&at, end, is_wide, &places[i])) {
             return ERR_CORRUPT;
         }
-        places[i].part = (uint32_t)part;
     }
     if ((size_t)(end - at) % 8 != 0 || (size_t)(end - at) / 8 < groups) {
         return ERR_CORRUPT;
@@ -182,21 +213,26 @@ static const struct sheet_bounds *bounds_of(const struct index_view *view, uint3
     return sheet < view->state.sheets_count ? &view->state.sheets[sheet] : &view->sheet->bounds;
 }
 
+static bool span_meets(struct window_span span, uint64_t window_first, uint64_t window_last)
+{
+    return (span.first > window_first ? span.first : window_first) <=
+           (span.last < window_last ? span.last : window_last);
+}
+
 static bool extent_has(const struct index_extent *extent, const struct block_place *place)
 {
     return place->part >= extent->part_first ||
-           (place->window >= extent->window_first && place->window <= extent->window_last);
+           span_meets(place->windows, extent->window_first, extent->window_last);
 }
 
-// Whether there can be a place of the extent between these windows in a sheet.
+// Whether a place of the extent can overlap these windows in a sheet. It may meet the extent in
+// other windows than these.
 static bool extent_meets(const struct index_extent *extent, const struct sheet_bounds *bounds,
                          uint64_t window_first, uint64_t window_last)
 {
-    window_first = bounds->window_first > window_first ? bounds->window_first : window_first;
-    window_last = bounds->window_last < window_last ? bounds->window_last : window_last;
-    return window_first <= window_last &&
-           (bounds->part_last >= extent->part_first ||
-            (window_first <= extent->window_last && window_last >= extent->window_first));
+    const struct block_place all = {.windows = {bounds->window_first, bounds->window_last},
+                                    .part = bounds->part_last};
+    return span_meets(all.windows, window_first, window_last) && extent_has(extent, &all);
 }
 
 bool index_places_reach(const struct index_view *view, const struct index_extent *extent,
@@ -217,6 +253,18 @@ bool index_places_reach(const struct index_view *view, const struct index_extent
     return is_found;
 }
 
+// A source would skip a place that reaches beyond its sheet, as if it had read it.
+static int places_check(const struct block_place *places, const struct sheet_bounds *bounds)
+{
+    for (uint32_t i = 0; i < SHEET_PLACES; i++) {
+        if (places[i].windows.first < bounds->window_first ||
+            places[i].windows.last > bounds->window_last) {
+            return ERR_CORRUPT;
+        }
+    }
+    return 0;
+}
+
 static int sheet_find(struct group_read *read, uint32_t sheet, struct block_place *places,
                       uint64_t *blocks_out)
 {
@@ -232,15 +280,15 @@ static int sheet_find(struct group_read *read, uint32_t sheet, struct block_plac
     err = err ? err
               : page_decode(buffer_bytes(&read->value), SHEET_PLACES, in_page + 1, places, blocks);
     *blocks_out = err ? 0 : blocks[in_page];
-    return err;
+    return err ? err : places_check(places, bounds_of(view, sheet));
 }
 
 static int place_compare(const void *left, const void *right)
 {
     const struct block_place *a = left;
     const struct block_place *b = right;
-    if (a->window != b->window) {
-        return a->window < b->window ? -1 : 1;
+    if (a->windows.first != b->windows.first) {
+        return a->windows.first < b->windows.first ? -1 : 1;
     }
     return a->part < b->part ? -1 : a->part > b->part;
 }
@@ -261,7 +309,7 @@ int index_places_find(struct group_read *read, const struct index_extent *extent
         err = sheet_find(read, sheet, places, &blocks);
         for (; !err && blocks != 0; blocks &= blocks - 1) {
             const struct block_place *place = &places[__builtin_ctzll(blocks)];
-            if (place->window >= window_first && place->window <= window_last &&
+            if (span_meets(place->windows, window_first, window_last) &&
                 extent_has(extent, place)) {
                 err = buffer_append(places_out, bytes_of(place, sizeof *place));
             }

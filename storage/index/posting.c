@@ -15,11 +15,21 @@ enum {
     TAG_LIST = 64, // + how many positions
     LIST_MAX = 7,
     TAG_MASK = 72,
-    WINDOW_COUNTERS = 1 << POSTING_WINDOW_BITS,
-    HIT_LENGTH_MAX = 3 + 3 + 9,
+    HIT_LENGTH_MAX = VARINT_LENGTH_MAX + 3 + 9,
     SECTION_HEAD_LENGTH_MAX = 9 * VARINT_LENGTH_MAX,
     BLOCK_HEAD_LENGTH_MAX = 5 * VARINT_LENGTH_MAX,
 };
+
+static uint64_t span_begin(struct window_span windows)
+{
+    return windows.first << POSTING_WINDOW_BITS;
+}
+
+// The first counter after the span.
+static uint64_t span_end(struct window_span windows)
+{
+    return (windows.last + 1) << POSTING_WINDOW_BITS;
+}
 
 void posting_key_encode(const struct posting_key *key, uint8_t out[POSTING_KEY_LENGTH])
 {
@@ -66,10 +76,11 @@ void posting_builder_deinit(struct posting_builder *builder)
     buffer_deinit(&builder->sections);
 }
 
-void posting_builder_begin(struct posting_builder *builder, uint64_t window,
+void posting_builder_begin(struct posting_builder *builder, struct window_span windows,
                            uint64_t timestamp_base_ms, uint16_t actor)
 {
-    builder->window = window;
+    assert(windows.first <= windows.last);
+    builder->windows = windows;
     builder->timestamp_base_ms = timestamp_base_ms;
     builder->actor = actor;
     builder->members_count = 0;
@@ -114,7 +125,7 @@ static uint8_t *head_put(const struct posting_builder *builder, uint8_t *out,
     out = varint_put(out, totals->first_timestamp_ms - base);
     if (totals->events > 1) {
         out = varint_put(out, totals->hits);
-        out = varint_put(out, totals->first.counter - (builder->window << POSTING_WINDOW_BITS));
+        out = varint_put(out, totals->first.counter - span_begin(builder->windows));
         out = actor_put(builder, out, totals->first.actor);
         out = varint_put(out, totals->last.counter - totals->first.counter);
         out = actor_put(builder, out, totals->last.actor);
@@ -155,11 +166,11 @@ int posting_builder_add(struct posting_builder *builder, uint8_t member,
     totals.bytes = bytes;
     uint8_t *begin = builder->sections.data + builder->sections.length;
     uint8_t *out = head_put(builder, begin, &totals);
-    struct event_id previous = {.counter = builder->window << POSTING_WINDOW_BITS};
+    struct event_id previous = {.counter = span_begin(builder->windows)};
     for (size_t i = 0; i < count; i++) {
         const struct index_hit *hit = &touches[i].hit;
         struct event_id key = {.counter = hit->first, .actor = hit->actor};
-        assert(hit->first >> POSTING_WINDOW_BITS == builder->window);
+        assert(hit->first < span_end(builder->windows));
         assert(event_id_compare(previous, key) < 0);
         out = varint_put(out, key.counter - previous.counter);
         out = actor_put(builder, out, key.actor);
@@ -211,8 +222,10 @@ int posting_builder_finish(const struct posting_builder *builder, struct buffer 
     return 0;
 }
 
-int posting_block_parse(struct bytes value, uint64_t window, struct posting_block *block_out)
+int posting_block_parse(struct bytes value, struct window_span windows,
+                        struct posting_block *block_out)
 {
+    assert(windows.first <= windows.last);
     const uint8_t *at = value.data;
     const uint8_t *end = value.data + value.length;
     uint64_t base;
@@ -228,11 +241,11 @@ int posting_block_parse(struct bytes value, uint64_t window, struct posting_bloc
     uint64_t left = (uint64_t)(end - at);
     if (actor > ACTORS_MAX || count > POSTING_MEMBERS_MAX || own > POSTING_MEMBERS_MAX ||
         count + own == 0 || count + own > left || lengths > left - count - own ||
-        window > COUNTER_MAX >> POSTING_WINDOW_BITS) {
+        windows.last > COUNTER_MAX >> POSTING_WINDOW_BITS) {
         return ERR_CORRUPT;
     }
     *block_out = (struct posting_block){
-        .window = window,
+        .windows = windows,
         .timestamp_base_ms = base,
         .actor = (uint16_t)actor,
         .members_count = (uint32_t)count,
@@ -278,10 +291,13 @@ static bool actor_take(struct posting_section *section, uint16_t *actor_out)
     return actor <= ACTORS_MAX;
 }
 
+// The events of a chunk may reach beyond the span in which it begins.
 static bool counter_take(struct posting_section *section, uint64_t from, uint64_t *counter_out)
 {
+    const uint64_t end = span_end(section->windows) + CHUNK_EVENTS_MAX - 1;
     uint64_t delta;
-    if (!varint_take(&section->at, section->end, &delta) || delta >= WINDOW_COUNTERS + 64) {
+    assert(from < end);
+    if (!varint_take(&section->at, section->end, &delta) || delta >= end - from) {
         return false;
     }
     *counter_out = from + delta;
@@ -333,7 +349,7 @@ static int hit_take(struct posting_section *section, struct index_hit *hit_out)
         return ERR_CORRUPT;
     }
     if (event_id_compare(section->previous, key) >= 0 ||
-        key.counter >> POSTING_WINDOW_BITS != section->window) {
+        key.counter >= span_end(section->windows)) {
         return ERR_CORRUPT;
     }
     hit_out->first = key.counter;
@@ -362,9 +378,8 @@ static int single_parse(struct posting_section *section)
 static int several_parse(struct posting_section *section, uint64_t base)
 {
     struct posting_totals *totals = &section->totals;
-    uint64_t window_first = section->window << POSTING_WINDOW_BITS;
     if (!varint_take(&section->at, section->end, &totals->hits) ||
-        !counter_take(section, window_first, &totals->first.counter) ||
+        !counter_take(section, span_begin(section->windows), &totals->first.counter) ||
         !actor_take(section, &totals->first.actor) ||
         !counter_take(section, totals->first.counter, &totals->last.counter) ||
         !actor_take(section, &totals->last.actor) ||
@@ -379,9 +394,9 @@ int posting_section_parse(const struct posting_block *block, struct bytes bytes,
                           struct posting_section *section_out)
 {
     struct posting_section section = {
-        .window = block->window,
+        .windows = block->windows,
         .actor = block->actor,
-        .previous = {.counter = block->window << POSTING_WINDOW_BITS},
+        .previous = {.counter = span_begin(block->windows)},
         .at = bytes.data,
         .end = bytes.data + bytes.length,
     };
@@ -425,11 +440,12 @@ int posting_section_totals(const struct posting_block *block, struct bytes bytes
         }
         return err;
     }
-    if (delta >= WINDOW_COUNTERS || actor == 0 || actor > ACTORS_MAX) {
+    const uint64_t begin = span_begin(block->windows);
+    if (delta >= span_end(block->windows) - begin || actor == 0 || actor > ACTORS_MAX) {
         return ERR_CORRUPT;
     }
     struct event_id id = {
-        .counter = (block->window << POSTING_WINDOW_BITS) + delta + *at,
+        .counter = begin + delta + *at,
         .actor = (uint16_t)actor,
     };
     uint64_t timestamp_ms = block->timestamp_base_ms + later;

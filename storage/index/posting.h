@@ -1,19 +1,19 @@
-// A posting block: the hits of up to 256 neighbouring namespaces in one window of counters, as one
-// part of the index holds them; and the keys under which blocks are stored.
+// A posting block: the hits of up to 256 neighbouring namespaces in a span of windows, as one part
+// of the index holds them; and the keys under which blocks are stored.
 //
 // Namespaces are numbered; 256 consecutive numbers are a group, a number's place in it is its
 // member. A window is 262,144 counters; a chunk belongs to the window of its first counter.
-// Key: group (4), window (6), slot (2), part (4), big-endian. Slot 0 holds a block of all members
-// with few events, slot 1 + member a block of that one alone. Parts are numbered.
+// Key: group (4), first window (6), slot (2), part (4), big-endian. Slot 0 holds a block of all
+// members with few events, slot 1 + member a block of that one alone. Parts are numbered.
 //
 // Block: time base, actor (0: each hit names its own), count of members, length of the lengths,
 // count of members with a block of their own (varints); the members, and those (a byte each,
 // ascending); the lengths of the members' sections (varints); the sections. So a foreign member
 // costs two bytes to pass.
 // Section: events, bytes, time of the first event above the base; for more than one event also
-// hits, first id (counter above the window's first, actor), last id (counter above the first
+// hits, first id (counter above the span's first, actor), last id (counter above the first
 // one's, actor), time of the last; then the hits in order of chunk keys. A hit: first counter above
-// the one before (or the window's first), actor, positions. Positions: a byte below 64, the only
+// the one before (or the span's first), actor, positions. Positions: a byte below 64, the only
 // one; 64 + n and n ascending bytes, 2 <= n <= 7; or 72 and a mask in 8 bytes, big-endian.
 #pragma once
 
@@ -32,6 +32,12 @@ enum { POSTING_SLOT_SHARED = 0, POSTING_SLOT_OWN = 1, POSTING_SLOT_MAX = 0xffff 
 
 // Positive outcome: nothing further.
 enum { POSTING_END = 1 };
+
+// Consecutive windows, including both ends.
+struct window_span {
+    uint64_t first;
+    uint64_t last;
+};
 
 struct posting_key {
     uint64_t window;
@@ -65,7 +71,7 @@ struct posting_touch {
 
 // Zero-initialised is valid; reused.
 struct posting_builder {
-    uint64_t window;
+    struct window_span windows;
     uint64_t timestamp_base_ms;
     uint16_t actor;
     uint32_t members_count;
@@ -79,7 +85,7 @@ struct posting_builder {
 void posting_builder_deinit(struct posting_builder *builder);
 
 // Begins a block. `timestamp_base_ms`: no touch is earlier. `actor`: of all touches, 0: several.
-void posting_builder_begin(struct posting_builder *builder, uint64_t window,
+void posting_builder_begin(struct posting_builder *builder, struct window_span windows,
                            uint64_t timestamp_base_ms, uint16_t actor);
 
 // Adds the next member (ascending) with its touches, at least one, in order of chunk keys.
@@ -97,7 +103,7 @@ int posting_builder_finish(const struct posting_builder *builder, struct buffer 
 
 // Views into a block's bytes. `next` counts the members passed by posting_block_next.
 struct posting_block {
-    uint64_t window;
+    struct window_span windows;
     uint64_t timestamp_base_ms;
     uint16_t actor;
     uint32_t members_count;
@@ -113,16 +119,17 @@ struct posting_block {
 
 struct posting_section {
     struct posting_totals totals;
-    uint64_t window;
+    struct window_span windows;
     uint64_t hits_left;
     uint64_t events_left;
     uint16_t actor;
-    struct event_id previous; // key of the hit before; counter is the window's first at first
+    struct event_id previous; // key of the hit before; counter is the span's first at first
     const uint8_t *at;
     const uint8_t *end;
 };
 
-int posting_block_parse(struct bytes value, uint64_t window,
+// A hit outside `windows` makes its section corrupt.
+int posting_block_parse(struct bytes value, struct window_span windows,
                         struct posting_block *block_out) MUST_CHECK; // ERR_CORRUPT
 
 // The next member and its section, unparsed. 0, POSTING_END, ERR_CORRUPT.

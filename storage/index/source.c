@@ -1,22 +1,14 @@
-// A source reads the postings of one group, a window at a time. It finds the places of about one
-// sheet ahead, so it always knows its next window without reading that window's blocks.
+// A source reads the postings of one group, a place at a time. It finds the places of about one
+// sheet ahead, so it always knows its next window without reading any blocks. A place is read once,
+// at the window where the read enters it: its near end, or the window of a seek that leads into it.
 
 #include "storage/index/internal.h"
 
-#include <assert.h>
 #include <stdlib.h>
-
-static const struct block_place *places_of(const struct buffer *places)
-{
-    return (const struct block_place *)(const void *)places->data;
-}
 
 static int hit_compare(const void *left, const void *right)
 {
-    const struct index_hit *a = left;
-    const struct index_hit *b = right;
-    return event_id_compare((struct event_id){.counter = a->first, .actor = a->actor},
-                            (struct event_id){.counter = b->first, .actor = b->actor});
+    return index_hit_compare(left, right);
 }
 
 void index_hits_sort(struct buffer *buffer)
@@ -74,15 +66,50 @@ static struct group_read group_read_of(const struct index_source *source, struct
     };
 }
 
-// Finds the next places in the direction of the read, if there are any.
+static uint64_t near_end(const struct block_place *place, enum index_direction direction)
+{
+    return direction == INDEX_FORWARD ? place->windows.first : place->windows.last;
+}
+
+static int place_compare_backward(const void *left, const void *right)
+{
+    uint64_t a = near_end(left, INDEX_BACKWARD);
+    uint64_t b = near_end(right, INDEX_BACKWARD);
+    return a > b ? -1 : a < b;
+}
+
+// Orders the places that were found from `near` on. Those that begin before it were read already,
+// unless the read begins there.
+static void places_arrange(struct index_source *source, enum index_direction direction,
+                           uint64_t near)
+{
+    struct block_place *places = (struct block_place *)(void *)source->places.data;
+    const size_t count = source->places.length / sizeof *places;
+    if (direction == INDEX_BACKWARD && count > 1) {
+        qsort(places, count, sizeof *places, place_compare_backward);
+    }
+    source->places_from = 0;
+    while (near != source->window_sought && source->places_from < count &&
+           index_is_before(direction, near_end(&places[source->places_from], direction), near)) {
+        source->places_from++;
+    }
+}
+
+// Returns NULL if all the places that were found have been read.
+static const struct block_place *next_place(const struct index_source *source)
+{
+    const struct block_place *places = (const void *)source->places.data;
+    const size_t count = source->places.length / sizeof *places;
+    return source->places_from < count ? &places[source->places_from] : NULL;
+}
+
+// Unless there is a next place, finds further ones in the direction of the read, if there are any.
 static int places_find(struct index_source *source, struct source_read *read)
 {
     bool is_forward = read->direction == INDEX_FORWARD;
     struct group_read group = group_read_of(source, read);
     int err = 0;
-    source->places_from = 0;
-    source->places_to = 0;
-    while (!err && source->places_to == 0 && source->window_next <= POSTING_WINDOW_MAX) {
+    while (!err && !next_place(source) && source->window_next <= POSTING_WINDOW_MAX) {
         uint64_t near = source->window_next;
         uint64_t far;
         if (!index_places_reach(read->view, &source->extent, read->direction, near, &far)) {
@@ -91,7 +118,7 @@ static int places_find(struct index_source *source, struct source_read *read)
         source->window_next = is_forward ? far + 1 : far - 1; // below 0: beyond the maximum
         err = index_places_find(&group, &source->extent, is_forward ? near : far,
                                 is_forward ? far : near, &source->places);
-        source->places_to = source->places.length / sizeof(struct block_place);
+        places_arrange(source, read->direction, near);
     }
     read->value = group.value;
     return err;
@@ -99,41 +126,35 @@ static int places_find(struct index_source *source, struct source_read *read)
 
 int index_source_seek(struct index_source *source, struct source_read *read, uint64_t window)
 {
+    source->window_sought = window;
     source->window_next = window;
+    buffer_clear(&source->places);
     return places_find(source, read);
-}
-
-static const struct block_place *next_place(const struct index_source *source,
-                                            enum index_direction direction)
-{
-    assert(source->places_from < source->places_to);
-    size_t at = direction == INDEX_FORWARD ? source->places_from : source->places_to - 1;
-    return &places_of(&source->places)[at];
 }
 
 bool index_source_window(const struct index_source *source, enum index_direction direction,
                          uint64_t *window_out)
 {
-    if (source->places_from == source->places_to) {
+    const struct block_place *place = next_place(source);
+    if (!place) {
         return false;
     }
-    *window_out = next_place(source, direction)->window;
+    const uint64_t near = near_end(place, direction);
+    const uint64_t sought = source->window_sought;
+    *window_out = index_is_before(direction, near, sought) ? sought : near;
     return true;
 }
 
-int index_source_read(struct index_source *source, struct source_read *read)
+int index_source_read(struct index_source *source, struct source_read *read, uint64_t window)
 {
-    bool is_forward = read->direction == INDEX_FORWARD;
-    uint64_t window = next_place(source, read->direction)->window;
     struct group_read group = group_read_of(source, read);
+    uint64_t next;
     int err = 0;
-    while (!err && source->places_from < source->places_to &&
-           next_place(source, read->direction)->window == window) {
-        err = group_read_place(&group, next_place(source, read->direction));
-        source->places_from += is_forward;
-        source->places_to -= !is_forward;
+    while (!err && index_source_window(source, read->direction, &next) && next == window) {
+        err = group_read_place(&group, next_place(source));
+        source->places_from++;
         read->places_count++;
     }
     read->value = group.value;
-    return err || source->places_from < source->places_to ? err : places_find(source, read);
+    return err ? err : places_find(source, read);
 }

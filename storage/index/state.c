@@ -1,6 +1,9 @@
 // The state is one value under one key, written last in a flush, so it is either the old one or the
 // new one. Format (4, big-endian) and numbers in front, then sheets and vector, and a hash over all
 // of it at the end: what fails it is damaged, and the index is built again.
+//
+// The format rises with the first place of several windows. Until then the last release can go on
+// with the index; afterwards it builds its own.
 
 #include "storage/index/internal.h"
 
@@ -11,7 +14,8 @@
 #include "storage/index/varint.h"
 
 enum {
-    STATE_FORMAT = 3,
+    STATE_FORMAT = 4,
+    STATE_FORMAT_NARROW_PLACES = 3,
     STATE_FORMAT_SINGLE_ROWS = 2, // of 0.3.0; see row_format.h
     STATE_FIXED_LENGTH = 44,
     STATE_CHECK_LENGTH = 8,
@@ -75,7 +79,7 @@ int index_state_add_sheet(struct index_state *state, const struct sheet_bounds *
 
 static void fixed_put(const struct index_state *state, uint8_t *out)
 {
-    store_be32(out, STATE_FORMAT);
+    store_be32(out, state->has_wide_places ? STATE_FORMAT : STATE_FORMAT_NARROW_PLACES);
     store_be32(out + 4, state->parts);
     store_be64(out + 8, state->ordinal);
     store_be64(out + 16, state->events);
@@ -154,7 +158,8 @@ int index_state_decode(struct bytes bytes, struct index_state *state)
     if (bytes.length < 4) {
         return ERR_CORRUPT;
     }
-    if (load_be32(bytes.data) != STATE_FORMAT && !index_state_is_older(bytes)) {
+    const uint32_t format = load_be32(bytes.data);
+    if (format < STATE_FORMAT_SINGLE_ROWS || format > STATE_FORMAT) {
         return ERR_VERSION;
     }
     if (bytes.length < STATE_FIXED_LENGTH + STATE_CHECK_LENGTH) {
@@ -164,6 +169,7 @@ int index_state_decode(struct bytes bytes, struct index_state *state)
     if (load_be64(body.data + body.length) != hash64(body)) {
         return ERR_CORRUPT;
     }
+    state->has_wide_places = format > STATE_FORMAT_NARROW_PLACES;
     state->parts = load_be32(body.data + 4);
     state->ordinal = load_be64(body.data + 8);
     state->events = load_be64(body.data + 16);

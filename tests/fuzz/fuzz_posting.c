@@ -1,5 +1,6 @@
-// Posting blocks: two bytes of window, then a value. Whatever it is, reading stays inside, hits are
-// ascending and in the window, and what a section says of its whole is what its hits say.
+// Posting blocks: a byte for the first window, one for the width of the span, then a value.
+// Whatever it is, reading stays inside, hits are ascending and in the span, and what a section says
+// of its whole is what its hits say.
 
 #include "storage/index/posting.h"
 
@@ -19,7 +20,8 @@ static void check_section(const struct posting_block *block, struct bytes bytes)
     while (result == 0 && (result = posting_section_next(&section, &hit)) == 0) {
         struct event_id key = {.counter = hit.first, .actor = hit.actor};
         assert(event_id_compare(before, key) < 0 && hit.positions != 0);
-        assert(hit.first >> POSTING_WINDOW_BITS == block->window);
+        assert(hit.first >> POSTING_WINDOW_BITS >= block->windows.first);
+        assert(hit.first >> POSTING_WINDOW_BITS <= block->windows.last);
         before = key;
         events += (uint64_t)__builtin_popcountll(hit.positions);
         hits++;
@@ -38,8 +40,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t length)
         return 0;
     }
     struct posting_block block;
-    uint64_t window = (uint64_t)data[0] << 8 | data[1];
-    int result = posting_block_parse(bytes_of(data + 2, length - 2), window, &block);
+    const struct window_span windows = {data[0], data[0] + ((uint64_t)1 << data[1] % 47) - 1};
+    int result = posting_block_parse(bytes_of(data + 2, length - 2), windows, &block);
     while (result == 0) {
         uint8_t member;
         struct bytes bytes;

@@ -264,7 +264,7 @@ unit_tests += {
   },
   'storage/index': {
     'dependencies': [storage],
-    'names': ['damage', 'index', 'name_table', 'posting', 'row_costs'],
+    'names': ['damage', 'index', 'name_table', 'places', 'posting', 'row_costs'],
     'sources': files('storage/index/index_fixture.c'),
   },
   'storage/index/threads': {

@@ -48,6 +48,9 @@ void index_fixture_open(struct index_fixture *fixture)
     fixture->was_reset = emptied.text[0] != '\0';
     fixture->index->part_events_min = fixture->part_events / 2;
     fixture->index->part_events_max = fixture->part_events;
+    if (fixture->place_events > 0) {
+        fixture->index->place_events_max = fixture->place_events;
+    }
 }
 
 void index_fixture_close(struct index_fixture *fixture)
@@ -280,6 +283,52 @@ static void check_backward(struct index_cursor *cursor, const struct expected_hi
         }
     }
     ck_assert_int_eq(index_cursor_previous(cursor, &hit), INDEX_END);
+}
+
+// Reads with pauses. After some of them it seeks again, to a chunk's length before the pause.
+static void check_pauses(struct index_fixture *fixture, struct index_cursor *cursor,
+                         const struct expected_hits *expected, bool is_forward)
+{
+    const enum index_direction direction = is_forward ? INDEX_FORWARD : INDEX_BACKWARD;
+    int (*seek)(struct index_cursor *, uint64_t) =
+        is_forward ? index_cursor_seek : index_cursor_seek_backward;
+    uint64_t reached = is_forward ? 0 : UINT64_MAX;
+    size_t taken = 0;
+    struct index_hit hit;
+    int result = seek(cursor, reached);
+    while (result == 0) {
+        result = is_forward ? index_cursor_next(cursor, &hit) : index_cursor_previous(cursor, &hit);
+        if (result == 0 && !index_is_before(direction, hit.first, reached)) {
+            ck_assert_uint_lt(taken, expected->count);
+            check_hit(&hit, &expected->hits[is_forward ? taken : expected->count - 1 - taken]);
+            taken++;
+        } else if (result == INDEX_PAUSE) {
+            ck_assert(index_is_before(direction, reached, hit.first));
+            reached = hit.first;
+            fixture->pauses_count++;
+            index_cursor_continue(cursor);
+            uint64_t back = is_forward ? reached - CHUNK_EVENTS_MAX : reached + CHUNK_EVENTS_MAX;
+            result = random_below(&fixture->random, 2) ? seek(cursor, back) : 0;
+        }
+    }
+    ck_assert_int_eq(result, INDEX_END);
+    ck_assert_uint_eq(taken, expected->count);
+}
+
+void index_fixture_check_pauses(struct index_fixture *fixture, struct filter *filter)
+{
+    struct index_cursor *cursor;
+    struct version_vector watermark = {0};
+    struct index_selection selection = {0};
+    const struct index_scan scan = {.is_ruled_out = true, .selection = &selection};
+    struct expected_hits expected = expect_hits(fixture, filter);
+    ck_assert_int_eq(index_cursor_open(fixture->index, filter, scan, &cursor, &watermark), 0);
+    check_pauses(fixture, cursor, &expected, true);
+    check_pauses(fixture, cursor, &expected, false);
+    index_cursor_close(cursor);
+    index_selection_deinit(&selection);
+    version_vector_deinit(&watermark);
+    free(expected.hits);
 }
 
 static void check_watermark(struct index_fixture *fixture, const struct version_vector *watermark)

@@ -30,10 +30,12 @@ struct index_fixture {
     uint64_t counters[INDEX_ACTORS]; // last of actor i + 1
     unsigned names_count;
     unsigned events_per_chunk_max;
-    uint64_t jump_max;    // how far counters may jump between chunks
-    uint32_t part_events; // about how many events a part has
+    uint64_t jump_max;     // how far counters may jump between chunks
+    uint32_t part_events;  // about how many events a part has
+    uint32_t place_events; // at most, if it has several windows; 0: the index decides
     uint64_t memory_bytes_max;
     uint64_t now_ms;
+    unsigned pauses_count; // that index_fixture_check_pauses has met
 };
 
 void index_fixture_init(struct index_fixture *fixture, uint64_t seed);
@@ -68,5 +70,7 @@ struct filter *index_fixture_random_filter(struct index_fixture *fixture);
 void index_fixture_check_hits(struct index_fixture *fixture, struct filter *filter, uint64_t first);
 void index_fixture_check_names(struct index_fixture *fixture, struct filter *filter,
                                uint32_t rows_max);
+// All hits of the filter in both directions, from a cursor that may pause.
+void index_fixture_check_pauses(struct index_fixture *fixture, struct filter *filter);
 // Some of everything.
 void index_fixture_check(struct index_fixture *fixture);

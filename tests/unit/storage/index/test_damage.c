@@ -546,6 +546,7 @@ START_TEST(no_read_passes_over_what_is_missing)
     unsigned errors = 0;
     begin();
     fixture.part_events = 300;
+    fixture.place_events = 100;
     fixture.jump_max = 1 << 17;
     index_fixture_open(&fixture);
     index_fixture_make(&fixture, 600);

@@ -168,6 +168,7 @@ START_TEST(scattered_windows_are_found)
 {
     begin();
     fixture.part_events = 3000;
+    fixture.place_events = 1;
     fixture.names_count = 20;
     index_fixture_open(&fixture);
     uint16_t name = 3;

@@ -17,7 +17,7 @@ struct sample_member {
 };
 
 struct sample {
-    uint64_t window;
+    struct window_span windows;
     uint16_t actor;
     size_t count;
     struct sample_member members[8];
@@ -37,7 +37,9 @@ static uint64_t random_positions(struct random *random)
 
 static void sample_make(struct sample *sample, struct random *random)
 {
-    sample->window = random_below(random, (COUNTER_MAX >> POSTING_WINDOW_BITS) + 1);
+    const uint64_t width = (uint64_t)1 << (random_below(random, 2) ? random_below(random, 46) : 0);
+    sample->windows.first = random_below(random, (COUNTER_MAX >> POSTING_WINDOW_BITS) + 2 - width);
+    sample->windows.last = sample->windows.first + width - 1;
     sample->actor = random_below(random, 2) ? (uint16_t)(1 + random_below(random, 65535)) : 0;
     sample->count = 1 + random_below(random, 8);
     uint8_t member = (uint8_t)random_below(random, 30);
@@ -46,9 +48,9 @@ static void sample_make(struct sample *sample, struct random *random)
         of->member = member;
         of->bytes = random_below(random, 1 << 20);
         of->count = 1 + random_below(random, random_below(random, 2) ? 2 : TOUCHES_MAX);
-        uint64_t first = sample->window << POSTING_WINDOW_BITS;
+        uint64_t first = sample->windows.first << POSTING_WINDOW_BITS;
         for (size_t j = 0; j < of->count; j++) {
-            first += 1 + random_below(random, 260000 / TOUCHES_MAX);
+            first += 1 + random_below(random, 260000 / TOUCHES_MAX * width);
             of->touches[j] = (struct posting_touch){
                 .hit = {.first = first,
                         .actor = sample->actor ? sample->actor
@@ -64,7 +66,7 @@ static void sample_make(struct sample *sample, struct random *random)
 static void sample_build(const struct sample *sample, struct buffer *out)
 {
     struct posting_builder builder = {0};
-    posting_builder_begin(&builder, sample->window, BASE_MS, sample->actor);
+    posting_builder_begin(&builder, sample->windows, BASE_MS, sample->actor);
     for (size_t i = 0; i < sample->count; i++) {
         const struct sample_member *of = &sample->members[i];
         ck_assert_int_eq(
@@ -112,7 +114,7 @@ START_TEST(blocks_give_back_what_was_put_in)
         struct posting_block block;
         sample_make(&sample, &random);
         sample_build(&sample, &value);
-        ck_assert_int_eq(posting_block_parse(buffer_bytes(&value), sample.window, &block), 0);
+        ck_assert_int_eq(posting_block_parse(buffer_bytes(&value), sample.windows, &block), 0);
         uint8_t member;
         struct bytes bytes;
         for (size_t i = 0; i < sample.count; i++) {
@@ -138,10 +140,10 @@ START_TEST(blocks_give_back_what_was_put_in)
 END_TEST
 
 // 0 or ERR_CORRUPT; reads all there is.
-static int read_block(struct bytes value, uint64_t window)
+static int read_block(struct bytes value, struct window_span windows)
 {
     struct posting_block block;
-    int result = posting_block_parse(value, window, &block);
+    int result = posting_block_parse(value, windows, &block);
     while (result == 0) {
         uint8_t member;
         struct bytes bytes;
@@ -153,7 +155,8 @@ static int read_block(struct bytes value, uint64_t window)
             while (result == 0) {
                 result = posting_section_next(&section, &hit);
                 ck_assert(result != 0 || (hit.positions != 0 && hit.actor != 0));
-                ck_assert(result != 0 || hit.first >> POSTING_WINDOW_BITS == window);
+                ck_assert(result != 0 || hit.first >> POSTING_WINDOW_BITS >= windows.first);
+                ck_assert(result != 0 || hit.first >> POSTING_WINDOW_BITS <= windows.last);
             }
             result = result == POSTING_END ? 0 : result;
         }
@@ -174,11 +177,11 @@ START_TEST(cut_blocks_are_refused)
         for (size_t length = 0; length < value.length; length++) {
             uint8_t *exact = malloc(length + 1); // so that a sanitizer sees a read beyond
             memcpy(exact, value.data, length);
-            ck_assert_int_eq(read_block(bytes_of(exact, length), sample.window), ERR_CORRUPT);
+            ck_assert_int_eq(read_block(bytes_of(exact, length), sample.windows), ERR_CORRUPT);
             free(exact);
         }
         ck_assert_int_eq(buffer_append(&value, bytes_of("", 1)), 0);
-        ck_assert_int_eq(read_block(buffer_bytes(&value), sample.window), ERR_CORRUPT);
+        ck_assert_int_eq(read_block(buffer_bytes(&value), sample.windows), ERR_CORRUPT);
     }
     buffer_deinit(&value);
 }
@@ -197,7 +200,37 @@ START_TEST(damaged_blocks_are_read_within_their_bounds)
         for (uint64_t i = 0; i <= random_below(&random, 3); i++) {
             value.data[random_below(&random, value.length)] = (uint8_t)random_u64(&random);
         }
-        (void)!read_block(buffer_bytes(&value), sample.window);
+        (void)!read_block(buffer_bytes(&value), sample.windows);
+    }
+    buffer_deinit(&value);
+}
+END_TEST
+
+// A section of one event has a shorter form, and a parser of its own for the totals.
+START_TEST(a_hit_after_the_last_window_is_refused)
+{
+    const uint64_t end = (uint64_t)41 << POSTING_WINDOW_BITS;
+    struct buffer value = {0};
+    for (int run = 0; run < 4; run++) {
+        const bool is_outside = run % 2 == 1;
+        const struct window_span claimed = {7, 40};
+        struct sample sample = {.windows = {7, 41}, .actor = 1, .count = 1};
+        sample.members[0].count = 1;
+        sample.members[0].touches[0] = (struct posting_touch){
+            .hit = {end - 1 + is_outside, 1, run < 2 ? (uint64_t)1 << 63 : UINT64_MAX},
+            .timestamp_ms = BASE_MS,
+        };
+        sample_build(&sample, &value);
+        ck_assert_int_eq(read_block(buffer_bytes(&value), sample.windows), 0);
+        ck_assert_int_eq(read_block(buffer_bytes(&value), claimed), is_outside ? ERR_CORRUPT : 0);
+        struct posting_block block;
+        struct posting_totals totals;
+        struct bytes bytes;
+        uint8_t member;
+        ck_assert_int_eq(posting_block_parse(buffer_bytes(&value), claimed, &block), 0);
+        ck_assert_int_eq(posting_block_next(&block, &member, &bytes), 0);
+        ck_assert_int_eq(posting_section_totals(&block, bytes, &totals),
+                         is_outside ? ERR_CORRUPT : 0);
     }
     buffer_deinit(&value);
 }
@@ -285,6 +318,7 @@ int main(void)
     suite_add(suite, blocks_give_back_what_was_put_in);
     suite_add(suite, cut_blocks_are_refused);
     suite_add(suite, damaged_blocks_are_read_within_their_bounds);
+    suite_add(suite, a_hit_after_the_last_window_is_refused);
     suite_add(suite, totals_merge_in_any_order);
     suite_add(suite, keys_sort_as_their_numbers);
     suite_add(suite, varints_hold_every_number);
