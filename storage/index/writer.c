@@ -77,6 +77,15 @@ static bool ends_window(const struct chunk_header *header)
     return (chunk_last(header) + 1) >> POSTING_WINDOW_BITS != header->first >> POSTING_WINDOW_BITS;
 }
 
+// In a log whose counters jump, no chunk ends a window. Its parts would grow to their largest size,
+// and a start would have more to add again.
+static bool skips_window(const struct accumulator *added, const struct chunk_header *header)
+{
+    const uint64_t window = header->first >> POSTING_WINDOW_BITS;
+    return window > (header->prev >> POSTING_WINDOW_BITS) + 1 &&
+           window > (version_vector_highest(&added->vector) >> POSTING_WINDOW_BITS) + 1;
+}
+
 // Only a series has numbered events. Other chunks are not parsed again.
 static void report_names(struct numbered_names *numbered, const struct chunk_header *header,
                          struct bytes body, const struct chunk_names *names)
@@ -171,13 +180,14 @@ int index_add(struct index *index, uint64_t ordinal, const struct chunk_header *
 {
     struct accumulator *added = &index->added;
     assert(ordinal >= added->ordinal && header->count >= 1 && header->count <= CHUNK_EVENTS_MAX);
+    const bool is_window_full = ends_window(header) || skips_window(added, header);
     int err = index->failed;
     err = err ? err : append_chunk(index, header, body);
     if (err) {
         return err;
     }
     added->ordinal = ordinal;
-    added->is_window_full = ends_window(header);
+    added->is_window_full = is_window_full;
     return 0;
 }
 
