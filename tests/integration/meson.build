@@ -251,6 +251,7 @@ integration_tests = {
     'released_cluster': 500,
     'released_copies': 120,
     'released_formats': 240,
+    'released_index': 240,
     'released_library': 240,
     'released_members': 120,
     'released_projections': 120,
