@@ -3,7 +3,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "storage/index/posting.h"
+#include "storage/index/internal.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/read/steps.h"
 #include "storage/store_state.h"
@@ -283,6 +283,7 @@ END_TEST
 // only in the first window and in the last.
 static void produce_windows(unsigned groups, unsigned windows)
 {
+    fixture.store->index->place_events_max = 0; // each window gets a place, as a full one does
     for (unsigned window = 0; window < windows; window++) {
         store_clock_raise(fixture.store, (uint64_t)window * WINDOW);
         if (window == 0 || window == windows - 1) {
