@@ -54,7 +54,7 @@ static bool knows_counters(const struct replica *replica)
     return replica->actor != 0 && !joining_gives_way(replica);
 }
 
-static void raise_clock(struct replica *replica, uint64_t counter)
+void counters_raise_clock(struct replica *replica, uint64_t counter)
 {
     struct counters_state *state = &replica->counters;
     if (!knows_counters(replica) || counter <= state->asked ||
@@ -105,7 +105,7 @@ bool counters_believe(struct replica *replica, struct link *link, uint16_t actor
         state->known = counter;
     }
     if (raises) {
-        raise_clock(replica, counter);
+        counters_raise_clock(replica, counter);
     }
     return true;
 }

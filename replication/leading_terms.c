@@ -4,7 +4,10 @@
 
 #include "replication/replica_state.h"
 
-enum { REVIEW_MS = 400 }; // below the pace of heartbeats, whose steps start the reviews
+enum {
+    REVIEW_MS = 400,  // below the pace of heartbeats, whose steps start the reviews
+    RENEW_MS = 60000, // of a lease that the frontier does not need
+};
 
 static bool stays_member(const struct replica *replica, uint16_t actor)
 {
@@ -43,12 +46,34 @@ static struct voters wanted_voters(const struct replica *replica)
     return wanted;
 }
 
+// Each tick exceeds the lease. But while an absent member holds the frontier back, a higher promise
+// helps nobody.
+static bool is_lease_low(const struct replica *replica)
+{
+    const struct series_state *series = &replica->series;
+    if (leading_counter(replica) + COUNTER_LEASE_STEP / 2 <= series->term.lease) {
+        return false;
+    }
+    bool is_due = instant_reached(series->leading.renew_at, replica->now);
+    for (uint32_t i = 0; !is_due && i < replica->members.count; i++) {
+        const struct member *member = &replica->members.members[i];
+        if (member_is_active_node(member) && member->actor != replica->actor &&
+            !series_link(replica, member->actor) &&
+            promises_heard(replica, member->actor) + COUNTER_LEASE_STEP / 2 <= series->term.lease) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool leading_needs_term(struct replica *replica, struct term_event *term_out)
 {
     struct series_state *series = &replica->series;
     struct leading_state *state = &series->leading;
-    bool is_needed = state->term_counter == 0 ||
-                     leading_counter(replica) + COUNTER_LEASE_STEP / 2 > series->term.lease;
+    bool is_needed = state->term_counter == 0 || is_lease_low(replica);
+    if (is_needed) {
+        state->renew_at = instant_add(replica->now, duration_ms(RENEW_MS));
+    }
     bool is_review =
         state->phase == LEADING_SERVING && instant_reached(state->review_at, replica->now);
     if (!is_needed && !is_review) {

@@ -56,6 +56,7 @@ replication_sources = files(
   'starting_runs.c',
   'strand_flow.c',
   'strand_limits.c',
+  'ticks.c',
   'unconfirmed.c',
   'verifying.c',
   'voting.c',

@@ -107,6 +107,7 @@ static void on_record(struct replica *replica, const struct replica_record *reco
     retiring_record(replica, record->key, record->value);
     forking_record(replica, record->key, record->value);
     promises_record(replica, record->key, record->value);
+    ticks_record(replica, record->key, record->value);
     voting_record(replica, record->key, record->value);
 }
 
@@ -556,6 +557,7 @@ static const struct file_clock clocks[] = {
     {forking_tick, forking_deadline},
     {leftovers_tick, leftovers_deadline},
     {verifying_tick, verifying_deadline},
+    {ticks_tick, ticks_deadline},
     {notes_tick, notes_deadline},
     {promises_tick, promises_deadline},
     {promises_record_tick, promises_record_deadline}, // after the promises, which would wait for it
@@ -591,6 +593,7 @@ static void sweep_links(struct replica *replica)
             replica->is_unfinished = true;
             return;
         }
+        ticks_note_contact(replica);
         sources_link_down(replica, link->id);
         joining_link_down(replica);
         starting_link_down(replica, link);

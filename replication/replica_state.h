@@ -18,6 +18,7 @@
 #include "replication/series_state.h"
 #include "replication/starting_state.h"
 #include "replication/strand_limits.h"
+#include "replication/ticks.h"
 
 enum {
     TICK_MS = 50,          // the pace of notes
@@ -265,6 +266,7 @@ struct replica {
     struct sources_state sources;
     struct promises_state promises;
     struct counters_state counters;
+    struct ticks_state ticks;
     struct joining_state joining;
     struct starting_state starting;
     struct retiring_state retiring;
@@ -426,6 +428,12 @@ void sources_lost(struct replica *replica, struct link *link, const struct peer_
 void promises_tick(struct replica *replica);
 struct instant promises_deadline(const struct replica *replica);
 void promises_restore(struct replica *replica, const struct promise *promise); // of the record
+void ticks_tick(struct replica *replica);
+struct instant ticks_deadline(const struct replica *replica);
+void ticks_note_contact(struct replica *replica); // also before a link is removed
+void ticks_record(struct replica *replica, struct bytes key, struct bytes value);
+// The counter that absent members may have reached while this node was down, or 0.
+uint64_t ticks_counter_at_start(const struct replica *replica);
 void promises_record_tick(struct replica *replica);
 struct instant promises_record_deadline(const struct replica *replica);
 void promises_record(struct replica *replica, struct bytes key, struct bytes value);
@@ -449,6 +457,7 @@ uint64_t promises_frontier(const struct replica *replica, uint16_t *waits_for_ou
 // Raises the clock (REPLICA_RAISE_CLOCK, coalesced per step by replica.c) when `raises`.
 bool counters_believe(struct replica *replica, struct link *link, uint16_t actor, uint64_t counter,
                       bool raises);
+void counters_raise_clock(struct replica *replica, uint64_t counter);
 void counters_forgive(struct replica *replica, uint16_t actor);
 
 void joining_start(struct replica *replica);

@@ -89,6 +89,8 @@ static void starting_go_on(struct replica *replica)
     }
     uint64_t heard = promises_heard(replica, replica->actor); // perhaps without an answer
     state->promised = heard > state->promised ? heard : state->promised;
+    uint64_t ticked = ticks_counter_at_start(replica);
+    state->promised = ticked > state->promised ? ticked : state->promised;
     if (lowest_clock(state) > replica->clock) {
         state->phase = STARTING_JUMPING;
         push(replica, REPLICA_JUMP)->counter = lowest_clock(state);

@@ -10,6 +10,7 @@
 
 #include "proto/base/cluster_timeout.h"
 #include "proto/base/code_probe.h"
+#include "replication/ticks.h"
 #include "server/cluster/cluster_state.h"
 
 // --- The end -----------------------------------------------------------------------------------
@@ -132,6 +133,9 @@ static void stop_awaiting_backlog(struct cluster *cluster)
 
 bool cluster_publish_reports(struct cluster *cluster)
 {
+    atomic_store_explicit(&cluster->node->causes.ticking,
+                          replica_ticking_counter(cluster->replica, cluster->service->now),
+                          memory_order_relaxed);
     stop_awaiting_backlog(cluster);
     if (cluster->has_new_reports) {
         forget_retired(cluster);

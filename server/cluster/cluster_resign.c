@@ -30,7 +30,7 @@ static void end_term(struct cluster *cluster, bool is_stopping)
         series->linger_until = instant_add(cluster->service->now,
                                            duration_ms(cluster->peers_count > 0 ? LINGER_MS : 0));
     }
-    if (status.actor != 0) {
+    if (status.actor != 0 || is_stopping) {
         cluster_tell_log_state(cluster, cluster_log_state(cluster, status.actor));
     }
     series->is_log_worse = false;

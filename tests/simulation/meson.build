@@ -51,6 +51,7 @@ simulation = executable(
     'checks/check_rescue.c',
     'checks/check_rest.c',
     'checks/check_subscription.c',
+    'checks/check_ticks.c',
     'checks/check_timers.c',
     'checks/exceptions.c',
     'checks/history.c',

@@ -495,6 +495,7 @@ unit_tests += {
       'promises',
       'retiring',
       'sources',
+      'ticks',
       'starting',
       'verifying',
     ],

@@ -2,6 +2,7 @@
 // position costs as much as what is not done, however much is.
 
 #include "proto/base/planted.h"
+#include "proto/model/tick.h"
 #include "server/durable/core/group_state.h"
 
 // In the simulator's bug what was handed out counts, too.
@@ -157,7 +158,7 @@ int group_passed(struct group *group, const struct version_vector *cursor)
         if (err) {
             return err;
         }
-        group->passed += entry.counter - before;
+        group->passed += tick_events_between(before, entry.counter);
         if (group->inherited_count > 0) {
             records_drop(group, entry.actor, before + 1, entry.counter);
         }

@@ -6,6 +6,7 @@
 #include "server/session/produce/missing_causes.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
 #include "proto/base/code_probe.h"
 #include "proto/model/numbered.h"
@@ -66,6 +67,14 @@ static uint64_t distance_from_clock(const struct node *node, uint64_t counter)
     return counter > clock ? counter - clock : 0;
 }
 
+// A client that alternates between the sides of a partition brings each tick a moment early. Only
+// that moment is gained, and not the whole tick.
+static uint64_t cost_of_raise(const struct node *node, uint64_t counter)
+{
+    uint64_t ticking = atomic_load_explicit(&node->causes.ticking, memory_order_relaxed);
+    return MIN(distance_from_clock(node, counter), counter > ticking ? counter - ticking : 0);
+}
+
 static void refill_allowance(struct node *node, struct instant now)
 {
     struct missing_causes *causes = &node->causes;
@@ -104,7 +113,7 @@ static void skip(struct service *service, enum cause_source source, struct event
     struct node *node = service->node;
     struct missing_causes *causes = &node->causes;
     struct loop_metrics *metrics = &service->counters->metrics;
-    uint64_t distance = distance_from_clock(node, id.counter);
+    uint64_t distance = cost_of_raise(node, id.counter);
     CODE_PROBE(source == CAUSE_RELAYED, "a produce goes on without a relayed event");
     counter_add(source == CAUSE_LAST_ID ? &metrics->last_ids_skipped : &metrics->relayed_skipped,
                 1);
@@ -310,7 +319,7 @@ struct instant missing_causes_await(struct service *service, enum cause_source s
     struct node *node = service->node;
     pthread_mutex_lock(&node->causes.lock);
     refill_allowance(node, service->now);
-    struct instant until = is_plausible(node, source, distance_from_clock(node, id.counter))
+    struct instant until = is_plausible(node, source, cost_of_raise(node, id.counter))
                                ? join_gap(service, source, id, arrived)
                                : service->now;
     if (source != CAUSE_LAST_ID) {

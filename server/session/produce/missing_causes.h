@@ -23,7 +23,7 @@ enum {
 };
 
 // How far last ids may raise the clock. The members share the rate equally.
-#define LAST_ID_ALLOWANCE_AT_START (UINT64_C(1) << 24)
+#define LAST_ID_ALLOWANCE_AT_START (UINT64_C(1) << 26)
 #define LAST_ID_ALLOWANCE_MAX (UINT64_C(1) << 32)
 #define LAST_ID_ALLOWANCE_PER_MS UINT64_C(4000)
 
@@ -38,6 +38,7 @@ struct missing_causes {
     atomic_bool has_relayed;      // whether `relayed` or `reported` has entries
     atomic_bool has_overtaken;    // whether `overtaken` has entries
     atomic_uint_fast64_t skipped; // the highest counter of a skipped cause; new ids lie above it
+    atomic_uint_fast64_t ticking; // replica_ticking_counter, as of the last turn
     pthread_mutex_t lock;         // for the following fields, and for changes of those above
     struct version_vector relayed;
     struct version_vector reported;

@@ -14,6 +14,7 @@
 
 #include "proto/base/planted.h"
 #include "proto/model/slice.h"
+#include "proto/model/tick.h"
 #include "server/session/access/access.h"
 #include "server/session/node.h"
 #include "server/session/readiness.h"
@@ -204,7 +205,7 @@ void subscription_pass(struct subscription *subscription, const struct version_v
             subscription_fail(subscription, WIRE_BUSY, "out of memory");
             return;
         }
-        subscription->output.passed += entry.counter - before;
+        subscription->output.passed += tick_events_between(before, entry.counter);
     }
     const struct service *service = subscription->session->service;
     bool is_long =

@@ -327,6 +327,9 @@ static void note_stored(struct probe *probe, struct event_id first)
     produce->nodes_durable = 1;
     world->history.acked++;
     causes_note_acknowledged(world, produce);
+    if (probe->config.kind == PROBE_PLAIN) { // a repeated key is answered with an older id
+        ticks_note_acknowledged(world, produce);
+    }
     world_trace(world, "acked", probe->asker.machine, probe->produce, first.counter);
 }
 

@@ -90,6 +90,7 @@ static void check_acked(struct world *world, uint32_t number, const struct reply
     produce->state = PRODUCE_ACKED;
     world->history.acked++;
     causes_note_acknowledged(world, produce);
+    ticks_note_acknowledged(world, produce);
     if (produce->stored != produce->count || event_id_compare(produce->first, told->first) != 0 ||
         told->count != produce->count) {
         world_violation(world, "durability",

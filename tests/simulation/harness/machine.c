@@ -244,6 +244,7 @@ static void on_loop(struct happening *happening)
     }
     ledgers_observe_turn(machine);
     causes_observe_turn(machine);
+    ticks_observe_turn(machine);
     machine->is_last &= !atomic_load(&machine->node->view.may_produce);
     if (world->options.access) {
         access_book_check_open(world->access, machine);

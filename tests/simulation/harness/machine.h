@@ -8,6 +8,7 @@
 #include "storage/identity.h"
 #include "storage/store_state.h"
 #include "tests/disk/disk_memory.h"
+#include "tests/simulation/checks/check_ticks.h"
 #include "tests/simulation/harness/network.h"
 #include "tests/simulation/harness/sweeping.h"
 #include "tests/simulation/harness/world.h"
@@ -81,17 +82,18 @@ struct machine {
     struct instant frozen_until;
     struct instant index_rests_until; // nothing is indexed before
     int64_t wall_offset_ms;
-    int64_t commit_ns;           // how long a commit takes, about
-    int64_t replaced_ns;         // when its disks were last wiped or put back to a copy; 0: never
-    bool crashes_again;          // soon after the next start
-    bool is_poisoned;            // its clock is wild
-    bool dies_at_save;           // with the next identity that is to be written
-    bool dies_after_answer;      // to a member, when it has something to write
-    bool is_leaving;             // its disk is emptied when it has left
-    bool keeps_power;            // when it dies: what it has sent arrives
-    bool is_given_up;            // to be retired and wiped: what it issues may be lost
-    bool gets_forged;            // answers of peers may hold other chunks than were asked for
-    bool loses_chunks;           // the next chunks that a peer sends do not come
+    int64_t commit_ns;      // how long a commit takes, about
+    int64_t replaced_ns;    // when its disks were last wiped or put back to a copy; 0: never
+    bool crashes_again;     // soon after the next start
+    bool is_poisoned;       // its clock is wild
+    bool dies_at_save;      // with the next identity that is to be written
+    bool dies_after_answer; // to a member, when it has something to write
+    bool is_leaving;        // its disk is emptied when it has left
+    bool keeps_power;       // when it dies: what it has sent arrives
+    bool is_given_up;       // to be retired and wiped: what it issues may be lost
+    bool gets_forged;       // answers of peers may hold other chunks than were asked for
+    bool loses_chunks;      // the next chunks that a peer sends do not come
+    struct ticks_view ticks;
     struct instant writes_since; // it may produce (check_groups.c); INSTANT_NEVER: it may not
 };
 

@@ -378,6 +378,7 @@ const char *check_meaning(const char *check)
         {"latest", "a view has the highest event of each namespace, and gets no outdated one"},
         {"numbers", "a read by number is told of exactly the numbers that it does not get"},
         {"redis", "Redis clients get the entries and replies that docs/redis.md promises"},
+        {"ticks", "of two events acknowledged over 3 s apart, the later has the higher id"},
         {"timers", "a timer fires once and never early, unless it is cancelled or erased"},
         {"trial", "a cluster notices nothing of a backup of it that is tried"},
         {"transient", "a transient subscription writes no position"},

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "proto/base/random.h"
+#include "tests/simulation/checks/check_ticks.h"
 #include "tests/simulation/checks/exceptions.h"
 #include "tests/simulation/checks/history.h"
 #include "tests/simulation/checks/removal_book.h"
@@ -85,6 +86,7 @@ struct world {
     struct machine *trial; // beside them, from a backup; or NULL
     struct machine *lone;  // the only member, when it was put back to a backup
     struct history history;
+    struct ticks_book ticks;
     struct messages_sent sent;
     struct violation violation;
     uint32_t clusters;     // how often one was founded from a backup, when all disks were lost

@@ -522,6 +522,7 @@ void network_step(struct network *network, int node, struct replica_event *event
         return;
     }
     event->now = network->now;
+    event->wall_ms = event->wall_ms != 0 ? event->wall_ms : (uint64_t)(network->now.ns / 1000000);
     int err = replica_step(self->replica, event, &network->actions);
     assert(err == 0);
     replica_check(self->replica);

@@ -6,6 +6,7 @@
 #include "replication/fitness.h"
 #include "replication/series_status.h"
 #include "replication/spread.h"
+#include "replication/ticks.h"
 
 enum { SCRIPTED_LINKS = 16, SCRIPTED_ACTORS = 8, REDIAL_MS = 100 };
 
@@ -352,6 +353,11 @@ uint32_t replica_links_count_of(const struct replica *replica, uint64_t link)
 bool replica_has_slow_disk(const struct replica *replica, uint64_t link)
 {
     return false;
+}
+
+uint64_t replica_ticking_counter(const struct replica *replica, struct instant now)
+{
+    return 0;
 }
 
 bool replica_is_restoring(const struct replica *replica)

@@ -1,0 +1,148 @@
+// Counters advance in ticks while a member is out of contact, and only then.
+
+#include "proto/model/tick.h"
+#include "replication/replica_state.h"
+#include "tests/unit/check_main.h"
+#include "tests/unit/replication/replica_network.h"
+
+static struct network *running(int count)
+{
+    struct network *network = network_new(count, test_seed(), true);
+    network_start_all(network);
+    network_run(network, 3000);
+    return network;
+}
+
+static int64_t tick_at(const struct network *network, int node)
+{
+    return (int64_t)tick_of(network->nodes[node].clock);
+}
+
+static void cut_off_first(struct network *network, bool is_cut)
+{
+    for (int node = 1; node < network->count; node++) {
+        network_block(network, 0, node, is_cut);
+    }
+}
+
+static void assert_near(int64_t tick, int64_t expected)
+{
+    ck_assert_int_ge(tick, expected - 1);
+    ck_assert_int_le(tick, expected + 1);
+}
+
+START_TEST(a_healthy_cluster_and_a_single_node_never_tick)
+{
+    for (int count = 1; count <= 5; count += 2) {
+        struct network *network = running(count);
+        network_run(network, 60000);
+        ck_assert_int_eq(tick_at(network, 0), 0);
+        ck_assert_uint_eq(replica_ticking_counter(network->nodes[0].replica, network->now), 0);
+        network_free(network);
+    }
+}
+END_TEST
+
+START_TEST(both_sides_tick_once_a_second_until_they_meet)
+{
+    struct network *network = running(3);
+    cut_off_first(network, true);
+    for (int second = 1; second <= 100; second++) {
+        network_run(network, 1000);
+        assert_near(tick_at(network, 0), second);
+        assert_near(tick_at(network, 1), tick_at(network, 0));
+    }
+    cut_off_first(network, false);
+    network_run(network, 4000);
+    int64_t last = tick_at(network, 0);
+    network_run(network, 30000);
+    ck_assert_int_eq(tick_at(network, 0), last);
+    ck_assert_int_eq(tick_at(network, 1), last);
+    network_free(network);
+}
+END_TEST
+
+START_TEST(a_frozen_member_makes_up_for_its_ticks)
+{
+    struct network *network = running(2);
+    network->nodes[0].is_frozen = true;
+    network_run(network, 12000);
+    cut_off_first(network, true);
+    network->nodes[0].is_frozen = false;
+    network_step(network, 0, &(struct replica_event){.kind = REPLICA_TICK});
+    assert_near(tick_at(network, 0), tick_at(network, 1));
+    ck_assert_int_ge(tick_at(network, 0), 11);
+    network_free(network);
+}
+END_TEST
+
+static int64_t lead_after_start_alone(struct network *network, int64_t down_ms)
+{
+    network_stop(network, 0);
+    cut_off_first(network, true);
+    network_run(network, down_ms);
+    network_start(network, 0);
+    network_run(network, 10000);
+    ck_assert(may_produce(network, 0));
+    int64_t lead = tick_at(network, 0) - tick_at(network, 1);
+    network_free(network);
+    return lead;
+}
+
+START_TEST(a_crashed_member_that_starts_alone_is_at_most_10_s_ahead)
+{
+    struct network *network = running(3);
+    network_run(network, 26000);
+    int64_t lead = lead_after_start_alone(network, 300000);
+    ck_assert_int_ge(lead, 0);
+    ck_assert_int_le(lead, 10);
+}
+END_TEST
+
+START_TEST(a_member_that_stops_cleanly_and_starts_alone_is_level)
+{
+    struct network *network = running(3);
+    network_run(network, 26000);
+    network_step(network, 0,
+                 &(struct replica_event){.kind = REPLICA_LOG_STATE, .log.is_stopping = true});
+    network_run(network, 10);
+    assert_near(lead_after_start_alone(network, 300000), 0);
+}
+END_TEST
+
+START_TEST(a_member_that_crashes_during_a_cut_is_level)
+{
+    struct network *network = running(3);
+    network_run(network, 21000);
+    cut_off_first(network, true);
+    network_run(network, 4000);
+    assert_near(lead_after_start_alone(network, 300000), 0);
+}
+END_TEST
+
+START_TEST(members_that_start_together_do_not_count_their_downtime)
+{
+    struct network *network = running(3);
+    for (int node = 0; node < 3; node++) {
+        network_stop(network, node);
+    }
+    network_run(network, 300000);
+    network_start_all(network);
+    network_run(network, 10000);
+    ck_assert_int_eq(tick_at(network, 0), 0);
+    network_free(network);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("ticks");
+    suite_add(suite, a_healthy_cluster_and_a_single_node_never_tick);
+    suite_add(suite, both_sides_tick_once_a_second_until_they_meet);
+    suite_add(suite, a_frozen_member_makes_up_for_its_ticks);
+    suite_add(suite, a_crashed_member_that_starts_alone_is_at_most_10_s_ahead);
+    suite_add(suite, a_member_that_stops_cleanly_and_starts_alone_is_level);
+    suite_add(suite, a_member_that_crashes_during_a_cut_is_level);
+    suite_add(suite, members_that_start_together_do_not_count_their_downtime);
+    return check_main(suite);
+}
