@@ -195,6 +195,10 @@ max_event_bytes: 1048576
 # "after"), unless the request says otherwise, in milliseconds: 0 to 3600000. [WEIR_AFTER_TIMEOUT_MS]
 after_timeout_ms: 1000
 
+# For a produce that names no replicas. 2: while a nearby member keeps up, the answer waits until that
+# member has stored the events too. 1: it waits for no other member. [WEIR_DEFAULT_REPLICAS]
+default_replicas: 2
+
 # When the disk has less free space than this, in MiB, new events are refused. Reading still works, and
 # events are accepted again when there is enough space. 0 to 1073741824. auto: a twentieth of the file
 # system, at least 16 and at most 1024, or more if the node needs that to start again.

@@ -212,6 +212,7 @@ static void on_ask(struct replica *replica, struct link *link, const struct peer
         break;
     case ASK_CHUNK: // the driver's
     case ASK_COUNTS:
+    case ASK_ECHO:
         break;
     }
 }
@@ -253,6 +254,7 @@ static void on_answer(struct replica *replica, struct link *link, const struct p
     case ASK_RETIRE: // the event decides
     case ASK_CHUNK:
     case ASK_COUNTS:
+    case ASK_ECHO:
         break;
     }
     if (found->token == ask.token) {
@@ -320,6 +322,8 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     case PEER_REMOVALS:
     case PEER_POLICIES:
     case PEER_SHOWN:
+    case PEER_TAG:
+    case PEER_TAG_ANSWER:
         return;
     }
 }

@@ -270,6 +270,7 @@ static int open_node(struct server *server, struct reason *reason)
         .append_bytes_max = server->budget.connections_bytes / 2,
         .reader_bytes_max = server->budget.connections_bytes,
         .compress = server->config->compression == CONFIG_COMPRESSION_LZ4,
+        .has_one_replica = server->config->default_replicas == 1,
         .after_timeout_ms = (uint32_t)server->config->after_timeout_ms,
         .cluster_timeout_ms = (uint32_t)server->config->cluster_timeout_ms,
         .follower_timeout_ms = (uint32_t)server->config->follower_timeout_ms,

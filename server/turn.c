@@ -16,6 +16,7 @@
 #include "server/cluster/access.h"
 #include "server/cluster/cause_watch.h"
 #include "server/cluster/cluster.h"
+#include "server/cluster/inquiries.h"
 #include "server/cluster/lost_changes.h"
 #include "server/cluster/lost_commands.h"
 #include "server/cluster/peer.h"
@@ -31,6 +32,7 @@
 #include "server/session/produce/numbered.h"
 #include "server/session/produce/produce.h"
 #include "server/session/produce/produce_queue.h"
+#include "server/session/produce/replica_wait.h"
 #include "server/session/query/query.h"
 #include "server/session/service.h"
 #include "server/session/service_state.h"
@@ -229,6 +231,9 @@ static void give_back_read(struct service *service, struct read *read)
     case READ_OF_TIMERS:
         timer_watch_read(service->cluster);
         break;
+    case READ_OF_LOCAL_KEY:
+        local_key_read_completed(read);
+        break;
     }
 }
 
@@ -262,6 +267,9 @@ static void give_back_append(struct service *service, struct append *append)
         break;
     case APPEND_OF_SHOWING:
         cluster_showing_appended(append);
+        break;
+    case APPEND_OF_INQUIRY:
+        inquiries_appended(append);
         break;
     case APPEND_OF_CAUSE_WATCH:
         cause_watch_appended(append);

@@ -161,6 +161,7 @@ struct read_rows {
     struct row_lookup *lookups;  // the submitter's array, which also takes the answers
     uint32_t lookups_count;      // may be 0
     struct timers_query *timers; // the submitter's (timers_query.h); may be NULL
+    bool is_local;               // the lookups are of local keys, whose rows come from plain chunks
     uint64_t ordinal_min;
     uint64_t ordinal; // result
 };

@@ -41,6 +41,14 @@ void store_status(struct store *store, struct store_status *status_out)
     *status_out = status;
 }
 
+uint64_t store_ordinal(struct store *store)
+{
+    pthread_mutex_lock(&store->published.lock);
+    uint64_t ordinal = store->published.ordinal;
+    pthread_mutex_unlock(&store->published.lock);
+    return ordinal;
+}
+
 struct store_usage store_measure_usage(struct store *store)
 {
     return (struct store_usage){

@@ -13,6 +13,7 @@
 #include "proto/model/block.h"
 #include "proto/model/event_id.h"
 #include "proto/model/filter.h"
+#include "proto/model/produce_tag.h"
 #include "proto/model/version_vector.h"
 #include "storage/causal/view.h"
 #include "storage/read.h"
@@ -50,6 +51,9 @@ struct store_config {
     struct data_dir *dir;     // produce is refused once it was removed; NULL if there is none
     uint64_t walk_bytes;      // how much of each strand is walked after an unclean stop
     uint64_t seed;            // for keyed hashes
+    uint64_t run;             // of the node's identity; it shows whether the last run kept tags
+    bool is_copy;             // the directory was put here since the last run
+    uint32_t lanes_max;       // of each kind in the table of tags; 0: the default
     // Told when the index is built again, and why; NULL: nobody. Called by the indexing thread.
     void (*warn)(void *context, const char *text);
     void *warn_context;
@@ -206,6 +210,19 @@ enum append_kind {
     APPEND_SKIP_CAUSE, // no event waits for those of `actor` from `first` to `last`, until that
                        // strand grows; STORE_DUPLICATE if it has reached `first`
     APPEND_SHOW, // makes `shown` visible, and gives up `causes`. STORE_GAP: they do not fit the log
+    APPEND_FIND_TAG, // looks `tag` up, and changes nothing
+    APPEND_SHUT_OUT, // the same; unless it is found, no attempt up to this one is ever stored
+    APPEND_FOUND,    // a produce that is stored already: it only keeps its place among the others
+};
+
+// The tag of a produce. The results are 0, or:
+// - STORE_REPEATED: `first` and `actor` are those of the attempt that was stored;
+// - STORE_OBSOLETE: the lane has seen this attempt or a later one, or other events under this tag;
+// - STORE_FORGOTTEN: it is a repeat, and an earlier attempt may have left the table.
+struct append_tag {
+    struct lane_attempt attempt;
+    uint64_t digest; // of the events
+    int64_t sent_ms; // of the first attempt, on the clock of `uptime_ms`
 };
 
 // Kept for the cluster, durable once the append is completed. An empty value removes the key. One
@@ -233,13 +250,16 @@ struct append {
     const struct append_record *records; // RECORDS, VOTE
     uint32_t records_count;
     // Shared by appends that must not overtake each other; may be NULL. The store sets it with
-    // ERR_FULL, and refuses while it is set. The submitter clears it when all have returned.
+    // ERR_FULL and with a tag that it refuses, and refuses while it is set. The submitter clears it
+    // when all have returned.
     bool *is_pipeline_refused;
     // CHUNKS, REPAIR: includes the removals that explain the holes in thin chunks; may be NULL
     const struct version_vector *removals;
     // CHUNKS, VOTE: includes the causes of the chunks and of the recorded slot; may be NULL
     const struct version_vector *causes;
     const struct version_vector *shown; // SHOW: events that include their other causes
+    struct append_tag tag;              // PRODUCE, SYSTEM (may be none), FIND_TAG, SHUT_OUT
+    uint64_t uptime_ms;                 // of this run, at the submission
     bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events may have a time to live
     uint32_t owner; // the submitter's: whose it is
     // results
@@ -258,6 +278,7 @@ struct append {
 // overlaps, or whose `prev_hash` is not the hash of the chunk that it follows). YIELD: something
 // was issued, here or in front of it.
 enum { STORE_DUPLICATE = 1, STORE_GAP = 2, STORE_FORK = 4, STORE_ISSUED = 8 };
+enum { STORE_REPEATED = 9, STORE_OBSOLETE = 10, STORE_FORGOTTEN = 11 }; // see struct append_tag
 
 // Queues it; it is handed to the commit with the next store_port_flush at the latest.
 void store_append(struct store_port *port, struct append *append);
@@ -326,6 +347,12 @@ uint64_t store_last_timestamp(const struct store *store, uint16_t actor);
 // Blocking; at a start.
 uint64_t store_head_timestamp(struct store *store, uint16_t actor);
 
+// The arrival ordinal of the newest published chunk, which a port may not know yet. Any thread.
+uint64_t store_ordinal(struct store *store);
+
+// How often the index has met a local key that two nodes have stored, since the start. Any thread.
+uint64_t store_keys_doubled(const struct store *store);
+
 // The highest counter issued or stored; after an unclean stop, what was leased. Any thread.
 uint64_t store_clock(const struct store *store);
 
@@ -378,6 +405,7 @@ void store_run_read(struct store_port *port, struct read *read);
 // for the indexer, so it may leave any probe as it is. Any thread.
 void store_probe_keys(struct store *store, uint64_t ordinal, struct key_probe *probes,
                       uint32_t count);
+void store_probe_local_key(struct store *store, uint64_t ordinal, struct key_probe *probe);
 
 // The next completed read; NULL: none.
 struct read *store_port_take_read(struct store_port *port);

@@ -247,9 +247,10 @@ static int events_validate(const struct chunk_header *header, struct bytes body,
                               "system chunk %llu.%u contains an event of another namespace",
                               (unsigned long long)header->first, header->actor);
         }
-        int err = header->actor >= SERIES_ACTOR_MIN && !is_system
+        int err = is_system ? event_validate(&event, data_bytes_max, true, reason)
+                  : header->actor >= SERIES_ACTOR_MIN
                       ? event_validate_numbered(&event, data_bytes_max, reason)
-                      : event_validate(&event, data_bytes_max, is_system, reason);
+                      : event_validate_plain(&event, data_bytes_max, reason);
         if (err) {
             return err;
         }

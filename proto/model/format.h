@@ -8,5 +8,6 @@ enum {
     FORMAT_RELEASED = 4, // the highest that the last release reads
     FORMAT_NEXT = FORMAT_RELEASED + 1,
     // The highest that this version reads. The first feature that needs FORMAT_NEXT raises it.
-    FORMAT_NEWEST = FORMAT_RELEASED,
+    FORMAT_NEWEST = FORMAT_NEXT,
+    FORMAT_LOCAL_KEYS = 5,
 };

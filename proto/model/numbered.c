@@ -72,6 +72,15 @@ void key_hash(struct bytes key, uint8_t out[KEY_HASH_LENGTH])
     memcpy(out, digest, KEY_HASH_LENGTH);
 }
 
+void local_key_hash(struct bytes key, uint8_t out[KEY_HASH_LENGTH])
+{
+    enum { PREFIX_LENGTH = PRODUCER_BYTES_MAX + 1 }; // of zeros; no key is so long
+    uint8_t prefixed[PREFIX_LENGTH + PRODUCER_BYTES_MAX] = {0};
+    assert(key.length >= 1 && key.length <= PRODUCER_BYTES_MAX);
+    memcpy(prefixed + PREFIX_LENGTH, key.data, key.length);
+    key_hash(bytes_of(prefixed, PREFIX_LENGTH + key.length), out);
+}
+
 // --- Reading attributes ------------------------------------------------------------------------
 
 // The attributes of an event that have not been read yet.
@@ -212,6 +221,21 @@ int event_validate_numbered(const struct event *event, uint64_t data_bytes_max,
                               "the system's attribute \"%.*s\" is unknown or out of place",
                               (int)attribute.key.length, (const char *)attribute.key.data);
         }
+    }
+    return 0;
+}
+
+int event_validate_plain(const struct event *event, uint64_t data_bytes_max, struct reason *reason)
+{
+    struct event_number number;
+    struct event_origin origin;
+    int err = event_validate(event, data_bytes_max, false, reason);
+    if (err == 0 || event_validate_numbered(event, data_bytes_max, reason) != 0) {
+        return err;
+    }
+    if (event_number_of(event, &number) || !event_origin_of(event, &origin) ||
+        origin.kind != PRODUCER_KEY) {
+        return reason_set(reason, err, "an event outside a series has a number or a producer");
     }
     return 0;
 }

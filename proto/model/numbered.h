@@ -78,6 +78,9 @@ int produce_conditions_check(const struct produce_conditions *conditions,
 // The first bytes of the key's SHA-256.
 void key_hash(struct bytes key, uint8_t out[KEY_HASH_LENGTH]);
 
+// The same for a local key. It differs from the key_hash of every key.
+void local_key_hash(struct bytes key, uint8_t out[KEY_HASH_LENGTH]);
+
 // --- Attributes --------------------------------------------------------------------------------
 
 #define ATTRIBUTE_NUMBER "$n"
@@ -98,7 +101,8 @@ static inline int event_number_compare(struct event_number a, struct event_numbe
     return a.number < b.number ? -1 : a.number > b.number;
 }
 
-// "$by", in the last event of a request that has a key or a producer.
+// "$by", in the last event of a request that has a key or a producer. Outside a series, it is the
+// only one of these attributes, and has a local key.
 struct event_origin {
     enum producer_kind kind;
     struct bytes producer; // the name, or KEY_HASH_LENGTH bytes of the key's SHA-256
@@ -114,6 +118,14 @@ enum { NUMBERED_ATTRIBUTES = 2, NUMBERED_ATTRIBUTES_BYTES_MAX = 320 };
 // event.
 bool event_number_of(const struct event *event, struct event_number *number_out);
 bool event_origin_of(const struct event *event, struct event_origin *origin_out);
+
+// A quick first test for event_origin_of, for an event without a number.
+static inline bool event_may_have_local_key(const struct event *event)
+{
+    enum { HEAD_MAX = 3 + 2 + sizeof ATTRIBUTE_BY }; // of the array and the key, and that key
+    const struct bytes attributes = event->attributes;
+    return attributes.length > HEAD_MAX && memchr(attributes.data, '$', HEAD_MAX) != NULL;
+}
 
 // The number of the event with this id, or 0. For most plain events this is one comparison.
 static inline uint64_t event_number_or_0(struct event_id id, const struct event *event)
@@ -139,3 +151,7 @@ int event_append_stripped(struct buffer *out, const struct event *event) MUST_CH
 // "$by", and has no other attribute of the system.
 int event_validate_numbered(const struct event *event, uint64_t data_bytes_max,
                             struct reason *reason) MUST_CHECK;
+
+// The same for a user's event in any other chunk: it may begin with the "$by" of a key.
+int event_validate_plain(const struct event *event, uint64_t data_bytes_max,
+                         struct reason *reason) MUST_CHECK;

@@ -9,6 +9,7 @@
 #include "proto/model/event_id.h"
 #include "proto/model/format.h"
 #include "proto/model/numbered.h"
+#include "proto/model/produce_tag.h"
 #include "proto/model/series_event.h"
 #include "proto/model/uuid.h"
 
@@ -37,6 +38,8 @@ enum peer_message_kind {
     PEER_POLICIES = 117, // the sender's retention policies, or a receipt for the receiver's
     PEER_CAUSES = 118,   // the possible causes of the events that follow
     PEER_SHOWN = 119,    // the events that the sender shows
+    PEER_TAG = 120,      // has the receiver stored this produce? If not, it never may
+    PEER_TAG_ANSWER = 121,
 };
 
 // The two versions do not differ. A later release can refuse the nodes that lack 2 by number.
@@ -53,6 +56,7 @@ enum peer_ability {
     PEER_READS_NEXT_FORMAT = 1 << 18, // FORMAT_NEXT
     // CAUSES concerns only the strand of the next message, and the node knows SHOWN.
     PEER_CAUSES_BY_STRAND = 1 << 19,
+    PEER_KNOWS_TAGS = 1 << 20, // and answers ASK_ECHO
 };
 
 // The highest format of a cluster that a node with these abilities reads.
@@ -246,6 +250,7 @@ enum peer_ask_kind {
     ASK_HOLDS = 9,   // do you hold `actor` up to `counter`? With `node`: may it be retired?
     ASK_SERIES = 10, // may `actor` become the next series? The answer's counter is an incarnation
     ASK_COUNTS = 11, // how many users' events has each strand left?
+    ASK_ECHO = 12,   // answer at once: it measures the round trip
 };
 
 struct peer_ask {
@@ -336,6 +341,19 @@ struct peer_shown {
     struct bytes vectors;
 };
 
+struct peer_tag {
+    uint64_t token;
+    struct lane_attempt attempt;
+    uint32_t age_ms;
+    uint64_t digest; // see produce_digest
+};
+
+struct peer_tag_answer {
+    uint64_t token;
+    enum tag_verdict verdict;
+    struct event_id first; // FOUND
+};
+
 struct peer_message {
     enum peer_message_kind kind;
     union {
@@ -361,5 +379,7 @@ struct peer_message {
         struct bytes vector; // REMOVALS, CAUSES: encoded; it raises earlier vectors
         struct peer_shown shown;
         struct peer_policies policies;
+        struct peer_tag tag;
+        struct peer_tag_answer tag_answer;
     };
 };

@@ -67,6 +67,10 @@ const char *wire_error_name(enum wire_error error)
         return "needs_upgrade";
     case WIRE_GONE:
         return "gone";
+    case WIRE_OUT_OF_REACH:
+        return "out_of_reach";
+    case WIRE_UNSETTLED:
+        return "unsettled";
     }
     return "unknown_error";
 }

@@ -74,6 +74,9 @@ enum wire_error {
     WIRE_NO_LEADER = 46,     // nothing was stored: the client may try again, here or elsewhere
     WIRE_NEEDS_UPGRADE = 47, // the cluster's format is too old: `weir cluster upgrade`
     WIRE_GONE = 48, // events that were asked for are removed; a cursor, if any, is past them
+    // Both answer a repeat: this attempt has stored nothing, but an earlier attempt may have.
+    WIRE_OUT_OF_REACH = 49, // a later repeat may find out
+    WIRE_UNSETTLED = 50,    // no repeat will
 };
 const char *wire_error_name(enum wire_error error); // "invalid_glob"; never NULL
 
@@ -102,6 +105,7 @@ struct reply_hello {
     uint64_t restore_counter; // the strands of the latest backup end below it; 0: unknown
     bool tells_seals;         // only with `formers`; false without access
     struct bytes seals;       // an encoded cursor for each of `formers`; empty: not known yet
+    struct bytes lane_seed;   // with FEATURE_ONCE: 16 random bytes; otherwise empty
 };
 
 // What a node says if it is cut off: it reaches no majority of the members. Otherwise both are 0.
@@ -115,6 +119,8 @@ enum produce_remark {
     REMARK_NOT_AFTER_PARENT = 1 << 0, // the parent was not here in time
     REMARK_REPLICAS_LATE = 1 << 1,    // fewer nodes than asked for hold it; nothing is undone
     REMARK_MIXED = 1 << 2,            // plain events in a numbered namespace: stored, or skipped
+    REMARK_ONE_COPY = 1 << 3,         // no nearby member has confirmed the default second copy
+    REMARK_REPEATED = 1 << 4,         // an earlier attempt or request has stored the events
 };
 
 struct reply_produced {

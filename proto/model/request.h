@@ -11,6 +11,7 @@
 #include "proto/model/numbered.h"
 #include "proto/model/pending.h"
 #include "proto/model/policy.h"
+#include "proto/model/produce_tag.h"
 #include "proto/model/subscription_definition.h"
 #include "proto/model/tuning.h"
 #include "proto/model/uuid.h"
@@ -64,6 +65,7 @@ enum feature {
     FEATURE_LAST_ID = 1 << 9,      // a node that announces it reads the last id of a produce
     FEATURE_QUEUES = 1 << 10,      // a node that announces it knows timers, pauses and rate limits
     FEATURE_ADMINISTERS = 1 << 11, // moves no events, so a full node may give it a reserved place
+    FEATURE_ONCE = 1 << 12,        // a node that announces it knows tags and local keys
 };
 
 enum { TOKEN_LENGTH = 32 };
@@ -95,10 +97,17 @@ struct request_produce {
     struct request_after after;
     uint32_t events_count;
     struct bytes events; // encoded events back to back (event.h)
-    uint32_t replicas;   // answered when so many nodes hold it durably, this one included; 0: 1
+    uint32_t replicas; // answered when so many nodes hold it durably, this one included; 0: two if
+                       // a nearby member keeps up
     uint32_t replicas_timeout_ms; // then it is answered anyway; 0: the default (5 s)
     struct last_id last_id;
     bool is_separate; // each event counts as a produce of its own
+    struct produce_tag tag;
+    struct bytes local_key; // empty: none; to be checked
+};
+
+struct request_ping {
+    struct last_id last_id; // the connection's next read waits for it
 };
 
 struct request_numbered {
@@ -507,6 +516,7 @@ struct request {
     uint64_t id;
     union {
         struct request_hello hello;
+        struct request_ping ping;
         struct request_produce produce;
         struct request_subscribe subscribe;
         struct request_credit credit;

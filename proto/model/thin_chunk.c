@@ -20,7 +20,7 @@ void thin_scratch_deinit(struct thin_scratch *scratch)
 uint64_t chunk_stub_candidates(const struct chunk_header *header, struct bytes plain_body)
 {
     uint64_t positions = 0;
-    if (header->actor < SERIES_ACTOR_MIN) {
+    if (!chunk_may_have_stubs(header)) {
         return 0;
     }
     for (unsigned i = 0; i < header->count; i++) {
@@ -28,7 +28,8 @@ uint64_t chunk_stub_candidates(const struct chunk_header *header, struct bytes p
         struct event_number number;
         struct event_origin origin;
         event_next_trusted(&plain_body, &event);
-        if (event_number_of(&event, &number) || event_origin_of(&event, &origin)) {
+        if (event.attributes.length > 0 &&
+            (event_number_of(&event, &number) || event_origin_of(&event, &origin))) {
             positions |= (uint64_t)1 << i;
         }
     }
@@ -94,7 +95,7 @@ int thin_chunk_append_stubs(struct buffer *out, const struct chunk_header *heade
 {
     struct bytes plain;
     uint64_t stubs = 0;
-    if (header->actor >= SERIES_ACTOR_MIN) {
+    if (chunk_may_have_stubs(header)) {
         int err = chunk_body(header, chunk, &scratch->plain, &plain);
         if (err) {
             return err;

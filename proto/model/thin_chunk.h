@@ -2,6 +2,7 @@
 #pragma once
 
 #include "proto/model/chunk.h"
+#include "proto/model/numbered.h"
 
 // Zero-initialised is ready for use.
 struct thin_scratch {
@@ -11,6 +12,11 @@ struct thin_scratch {
 };
 
 void thin_scratch_deinit(struct thin_scratch *scratch);
+
+static inline bool chunk_may_have_stubs(const struct chunk_header *header)
+{
+    return header->actor >= SERIES_ACTOR_MIN || !(header->flags & CHUNK_HAS_SYSTEM);
+}
 
 // Returns the positions of events and stubs that have "$n" or "$by". Only these can become stubs.
 uint64_t chunk_stub_candidates(const struct chunk_header *header, struct bytes plain_body);

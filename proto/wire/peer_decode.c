@@ -11,6 +11,7 @@
 #include "proto/wire/envelope.h"
 #include "proto/wire/numbered_fields.h"
 #include "proto/wire/peer_wire.h"
+#include "proto/wire/produce_tail.h"
 
 void peer_scratch_deinit(struct peer_scratch *scratch)
 {
@@ -229,6 +230,7 @@ static bool asks_about_an_actor(enum peer_ask_kind kind)
     case ASK_NOTE:
     case ASK_RETIRE:
     case ASK_COUNTS:
+    case ASK_ECHO:
         return false;
     }
     return false;
@@ -367,6 +369,26 @@ static void unpack_of_series(struct unpack *unpack, uint64_t id, struct peer_mes
     }
 }
 
+static void unpack_tag(struct unpack *unpack, uint64_t token, struct peer_tag *tag)
+{
+    const uint8_t *attempt = unpack_bin_exact(unpack, LANE_ATTEMPT_LENGTH, "attempt");
+    *tag = (struct peer_tag){.token = token};
+    if (attempt) {
+        tag->attempt = lane_attempt_decode(unpack, attempt);
+    }
+    tag->age_ms = unpack_u32(unpack, "age");
+    tag->digest = unpack_uint(unpack, UINT64_MAX, "digest");
+}
+
+static void unpack_tag_answer(struct unpack *unpack, uint64_t token, struct peer_tag_answer *answer)
+{
+    answer->token = token;
+    answer->verdict = (enum tag_verdict)unpack_uint(unpack, TAG_LATER, "verdict");
+    answer->first.actor =
+        answer->verdict == TAG_FOUND ? unpack_actor(unpack) : unpack_actor_or_none(unpack);
+    answer->first.counter = unpack_counter(unpack, "counter");
+}
+
 static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scratch *scratch,
                             struct peer_message *message)
 {
@@ -427,6 +449,12 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
     case PEER_JUDGED:
         unpack_of_series(unpack, id, message);
         return;
+    case PEER_TAG:
+        unpack_tag(unpack, id, &message->tag);
+        return;
+    case PEER_TAG_ANSWER:
+        unpack_tag_answer(unpack, id, &message->tag_answer);
+        return;
     case PEER_POLICIES:
         unpack_policies(unpack, &message->policies);
         return;
@@ -469,6 +497,8 @@ static const struct {
     [PEER_POLICIES - PEER_HELLO] = {"policies", 3},
     [PEER_CAUSES - PEER_HELLO] = {"causes", 1},
     [PEER_SHOWN - PEER_HELLO] = {"shown", 2},
+    [PEER_TAG - PEER_HELLO] = {"tag", 3},
+    [PEER_TAG_ANSWER - PEER_HELLO] = {"tag answer", 3},
 };
 
 // What earlier versions leave out of it. Returns how many elements there are.

@@ -8,6 +8,7 @@
 #include "proto/wire/envelope.h"
 #include "proto/wire/numbered_fields.h"
 #include "proto/wire/peer_wire.h"
+#include "proto/wire/produce_tail.h"
 
 static void pack_uuid(struct pack *pack, const struct uuid *uuid)
 {
@@ -263,6 +264,21 @@ static void pack_of_series(struct pack *pack, const struct peer_message *message
     }
 }
 
+static void pack_of_tags(struct pack *pack, const struct peer_message *message)
+{
+    if (message->kind == PEER_TAG_ANSWER) {
+        pack_uint(pack, message->tag_answer.verdict);
+        pack_uint(pack, message->tag_answer.first.actor);
+        pack_uint(pack, message->tag_answer.first.counter);
+        return;
+    }
+    uint8_t attempt[LANE_ATTEMPT_LENGTH];
+    lane_attempt_encode(&message->tag.attempt, attempt);
+    pack_bin(pack, bytes_of(attempt, sizeof attempt));
+    pack_uint(pack, message->tag.age_ms);
+    pack_uint(pack, message->tag.digest);
+}
+
 static void pack_elements(struct pack *pack, const struct peer_message *message)
 {
     switch (message->kind) {
@@ -320,6 +336,10 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
     case PEER_JUDGED:
         pack_of_series(pack, message);
         return;
+    case PEER_TAG:
+    case PEER_TAG_ANSWER:
+        pack_of_tags(pack, message);
+        return;
     case PEER_POLICIES:
         pack_policies(pack, &message->policies);
         return;
@@ -359,6 +379,8 @@ static uint32_t elements_of(enum peer_message_kind kind)
         return 2;
     case PEER_PULL:
     case PEER_CREDIT:
+    case PEER_TAG:
+    case PEER_TAG_ANSWER:
         return 3;
     case PEER_FORWARD_END:
     case PEER_LOST:
@@ -397,6 +419,10 @@ static uint64_t id_of(const struct peer_message *message)
         return message->numbered.token;
     case PEER_JUDGED:
         return message->judged.token;
+    case PEER_TAG:
+        return message->tag.token;
+    case PEER_TAG_ANSWER:
+        return message->tag_answer.token;
     case PEER_HELLO:
     case PEER_PROOF:
     case PEER_NOTE:

@@ -43,6 +43,7 @@ static void unpack_hello(struct unpack *unpack, struct reply_hello *hello)
     hello->restore_counter = 0;
     hello->tells_seals = false;
     hello->seals = bytes_of(NULL, 0);
+    hello->lane_seed = bytes_of(NULL, 0);
 }
 
 static void unpack_formers(struct unpack *unpack, struct reply_hello *hello)
@@ -506,7 +507,7 @@ static uint32_t unpack_second_tail(struct unpack *unpack, struct reply *reply)
         reply->end.remarks = unpack_u32(unpack, "remarks");
     } else if (reply->kind == REPLY_STATUS) {
         unpack_status_tail(unpack, &reply->status);
-    } else if (reply->kind == REPLY_HELLO && reply->hello.formers.length > 0) {
+    } else if (reply->kind == REPLY_HELLO) {
         reply->hello.restore_counter = unpack_u64(unpack, "the restore's counter");
     } else if (reply->kind == REPLY_PONG) {
         reply->reach.members = unpack_u32(unpack, "members");
@@ -525,9 +526,11 @@ static uint32_t unpack_third_tail(struct unpack *unpack, struct reply *reply)
         reply->accounted = unpack_bin(unpack, "accounted");
     } else if (reply->kind == REPLY_SUBSCRIBED) {
         reply->subscribed.replayed = unpack_map_encoded(unpack, "the end of the replay");
-    } else if (reply->kind == REPLY_HELLO && reply->hello.formers.length > 0) {
-        reply->hello.tells_seals = true;
-        reply->hello.seals = unpack_bin(unpack, "seals");
+    } else if (reply->kind == REPLY_HELLO) {
+        reply->hello.tells_seals = !unpack_take_nil(unpack);
+        if (reply->hello.tells_seals) {
+            reply->hello.seals = unpack_bin(unpack, "seals");
+        }
     } else {
         return 0;
     }
@@ -569,6 +572,10 @@ int reply_decode(struct bytes message, struct reply *reply_out, struct reason *r
     }
     if (!envelope.unpack.err && envelope.elements > elements && reply_out->kind == DELIVERY_MARK) {
         reply_out->mark.round = unpack_map_encoded(&envelope.unpack, "the end of the round");
+        elements++;
+    }
+    if (!envelope.unpack.err && envelope.elements > elements && reply_out->kind == REPLY_HELLO) {
+        reply_out->hello.lane_seed = unpack_bin(&envelope.unpack, "the seed of lanes");
         elements++;
     }
     return envelope_close(&envelope, elements, name, reason);

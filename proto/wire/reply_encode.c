@@ -33,7 +33,9 @@ static void pack_hello(struct pack *pack, const struct reply *reply, struct buff
     const struct reply_hello *hello = &reply->hello;
     assert(hello->formers.length % UUID_LENGTH == 0);
     uint32_t formers_elements = hello->formers.length == 0 ? 0 : hello->tells_seals ? 3 : 2;
-    pack_front(pack, reply, 8 + (hello->may_lack_formers ? 1 : formers_elements), out);
+    uint32_t more = hello->may_lack_formers ? 1 : formers_elements;
+    more = hello->lane_seed.length > 0 ? 4 : more;
+    pack_front(pack, reply, 8 + more, out);
     pack_uint(pack, hello->version);
     pack_text(pack, hello->server_version);
     pack_uint(pack, hello->features);
@@ -44,12 +46,19 @@ static void pack_hello(struct pack *pack, const struct reply *reply, struct buff
     pack_uint(pack, hello->data_bytes_max);
     if (hello->may_lack_formers) {
         pack_nil(pack);
-    } else if (hello->formers.length > 0) {
+    } else if (more >= 1) {
         pack_bin(pack, hello->formers);
+    }
+    if (more >= 2) {
         pack_uint(pack, hello->restore_counter);
-        if (hello->tells_seals) {
-            pack_bin(pack, hello->seals);
-        }
+    }
+    if (more >= 3 && hello->tells_seals) {
+        pack_bin(pack, hello->seals);
+    } else if (more >= 3) {
+        pack_nil(pack);
+    }
+    if (more >= 4) {
+        pack_bin(pack, hello->lane_seed);
     }
 }
 

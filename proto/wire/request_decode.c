@@ -258,13 +258,10 @@ static void unpack_last(struct unpack *unpack, struct request_last *last)
 
 static void unpack_produce(struct unpack *unpack, struct request_produce *produce)
 {
+    *produce = (struct request_produce){0};
     envelope_unpack_after(unpack, &produce->after);
     produce->events_count = (uint32_t)unpack_uint(unpack, UINT32_MAX, "the number of events");
     produce->events = unpack_bin(unpack, "events");
-    produce->replicas = 0;
-    produce->replicas_timeout_ms = 0;
-    produce->last_id = (struct last_id){0};
-    produce->is_separate = false;
 }
 
 static void unpack_numbered(struct unpack *unpack, struct request_numbered *numbered)
@@ -642,6 +639,8 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
 {
     switch (request->kind) {
     case REQUEST_PING:
+        request->ping = (struct request_ping){0};
+        return;
     case REQUEST_STOP:
     case REQUEST_STATUS:
     case REQUEST_BARRIER:
@@ -717,6 +716,9 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
     if (request->kind == REQUEST_HELLO && more >= 1) {
         const uint8_t *token = unpack_bin_exact(unpack, TOKEN_LENGTH, "token");
         request->hello.token = bytes_of(token, token ? TOKEN_LENGTH : 0);
+        taken = 1;
+    } else if (request->kind == REQUEST_PING && more >= 1) {
+        request->ping.last_id = unpack_last_id(unpack);
         taken = 1;
     } else if (request->kind == REQUEST_PRODUCE && more >= 1) {
         taken = unpack_produce_tail(unpack, more, &request->produce);

@@ -149,52 +149,6 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
     }
 }
 
-// Elements behind the events of a produce.
-static uint32_t produce_tail_elements(const struct request_produce *produce)
-{
-    if (produce->is_separate || !event_id_is_none(produce->last_id.id)) {
-        return produce->is_separate ? 4 : 3;
-    }
-    if (produce->replicas_timeout_ms > 0) {
-        return 2;
-    }
-    return produce->replicas > 0 ? 1 : 0;
-}
-
-static void pack_produce_tail(struct pack *pack, const struct request_produce *produce)
-{
-    uint32_t elements = produce_tail_elements(produce);
-    if (elements >= 1) {
-        pack_uint(pack, produce->replicas);
-    }
-    if (elements >= 2) {
-        pack_uint(pack, produce->replicas_timeout_ms);
-    }
-    if (elements >= 3) {
-        pack_last_id(pack, &produce->last_id);
-    }
-    if (elements >= 4) {
-        pack_bool(pack, true);
-    }
-}
-
-// An integer's length in the shortest form of msgpack, for numbers below 2^32.
-static size_t number_length(uint32_t number)
-{
-    if (number < 0x80) {
-        return 1;
-    }
-    return number <= UINT8_MAX ? 2 : number <= UINT16_MAX ? 3 : 5;
-}
-
-static size_t produce_tail_length(const struct request_produce *produce)
-{
-    uint32_t elements = produce_tail_elements(produce);
-    return (elements >= 1 ? number_length(produce->replicas) : 0) +
-           (elements >= 2 ? number_length(produce->replicas_timeout_ms) : 0) +
-           (elements >= 3 ? 2 + LAST_ID_LENGTH : 0) + (elements >= 4);
-}
-
 static void pack_produce_head(struct pack *pack, const struct request *request, struct buffer *out,
                               size_t events_length)
 {
@@ -272,6 +226,15 @@ static void pack_hello(struct pack *pack, const struct request *request, struct 
     pack_uint(pack, hello->features);
     if (hello->token.length > 0) {
         pack_bin(pack, hello->token);
+    }
+}
+
+static void pack_ping(struct pack *pack, const struct request *request, struct buffer *out)
+{
+    bool has_last_id = !event_id_is_none(request->ping.last_id.id);
+    pack_envelope(pack, request, out, has_last_id);
+    if (has_last_id) {
+        pack_last_id(pack, &request->ping.last_id);
     }
 }
 
@@ -705,6 +668,8 @@ static void pack_request(struct pack *pack, const struct request *request, struc
         pack_hello(pack, request, out);
         break;
     case REQUEST_PING:
+        pack_ping(pack, request, out);
+        break;
     case REQUEST_STOP:
     case REQUEST_STATUS:
     case REQUEST_BARRIER:

@@ -118,7 +118,8 @@ static void publish_view(struct cluster *cluster)
         atomic_store(&view->frontier, frontier);
         is_wanted = atomic_load(&view->stable_readers) > 0;
     }
-    if (cluster_publish_held_by(cluster, members)) {
+    bool has_new_copies = cluster_publish_held_by(cluster, members);
+    if (cluster_publish_step(cluster) || has_new_copies) {
         is_wanted |= atomic_load(&view->replica_waiters) > 0;
     }
     bool is_stuck = cluster_is_stuck(cluster);
@@ -247,6 +248,8 @@ static void arm(struct cluster *cluster)
     due = instant_earlier(due, cluster->names.due);
     due = instant_earlier(due, timer_watch_deadline(cluster->timer_watch));
     due = instant_earlier(due, backlog_watch_deadline(&cluster->backlog_watch));
+    due = instant_earlier(due, step_watch_deadline(&cluster->step_watch));
+    due = instant_earlier(due, cluster->inquiries.due);
     if (cluster->comparison.phase == COMPARISON_ASKING) {
         due = instant_earlier(due, cluster->comparison.until);
     }
@@ -295,6 +298,7 @@ static void tell_peers(struct cluster *cluster)
         peer_tell_alarms(peer);
         peer_tell_flags(peer);
         peer_tell_clock(peer);
+        peer_send_echo(peer);
         peer_resume_forwards(peer);
         peer_show_same(peer);
     }
@@ -329,6 +333,7 @@ void cluster_turn(struct cluster *cluster)
     cluster_access_turn(cluster);
     cluster_access_store_seed(cluster);
     cluster_dispatch(cluster); // behind the news, which `after` may name
+    inquiries_turn(&cluster->inquiries);
     cluster_answer_upgrades(cluster);
     retention_turn(cluster->retention, cluster->repair.is_appending);
     retention_turn_parked(cluster->retention);
@@ -398,6 +403,8 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     list_init(&cluster->commands);
     cause_watch_init(&cluster->cause_watch, cluster);
     backlog_watch_init(&cluster->backlog_watch, service->node->cluster_timeout_ms);
+    step_watch_init(&cluster->step_watch, node_timeout(service->node, CLUSTER_TIMEOUT_MS_DEFAULT));
+    inquiries_init(&cluster->inquiries, cluster);
     cluster_access_init(&cluster->access, service, cluster, config->access_on);
     cluster->actions = malloc(sizeof *cluster->actions);
     if (!cluster->actions || cluster_make_leader(cluster) ||
@@ -485,6 +492,10 @@ void cluster_shut_down(struct cluster *cluster)
     }
     timer_clear(&cluster->service->timers, &cluster->timer);
     cause_watch_stop(&cluster->cause_watch);
+    inquiries_turn(&cluster->inquiries);
+    if (cluster_publish_step(cluster)) {
+        wake_services(cluster->node);
+    }
     leader_shut_down(cluster->leader);
     cluster_refuse_commands(cluster);
     cluster_access_answer_due(cluster);

@@ -16,9 +16,11 @@
 #include "server/cluster/cause_watch.h"
 #include "server/cluster/cluster.h"
 #include "server/cluster/former_seals.h"
+#include "server/cluster/inquiries.h"
 #include "server/cluster/lost_changes.h"
 #include "server/cluster/member_waits.h"
 #include "server/cluster/peer_state.h"
+#include "server/cluster/step_watch.h"
 #include "server/durable/start_judge.h"
 #include "server/session/call.h"
 #include "server/session/node.h"
@@ -195,6 +197,8 @@ struct cluster {
     struct member_waits member_waits;
     struct cause_watch cause_watch;
     struct backlog_watch backlog_watch;
+    struct step_watch step_watch;
+    struct inquiries inquiries;
     struct cluster_causes causes;
     uint64_t caught_up_counter; // the log's highest when a new node had fetched all events, or 0
     struct former_seals former_seals;
@@ -645,6 +649,13 @@ static inline void peer_mark_ready(struct peer *peer)
         service_wake(peer->cluster->service); // net asks behind each turn
     }
 }
+
+// --- cluster_copies.c ----------------------------------------------------------------------------
+
+void peer_send_echo(struct peer *peer); // each turn; it sends one only if that is due
+void peer_take_echo(struct peer *peer, const struct peer_answer *answer); // ignores other answers
+// After cluster_publish_held_by. Returns true if the waits for a second copy have ended or begun.
+bool cluster_publish_step(struct cluster *cluster);
 
 // --- cluster_publish.c ---------------------------------------------------------------------------
 

@@ -73,7 +73,11 @@ static int route(struct cluster *cluster, struct letter *letter)
     if (letter->kind == LETTER_CALL) {
         return route_call(cluster, letter_call(letter));
     }
-    attachments_take_letter(cluster->attachments, letter);
+    if (letter->kind == LETTER_INQUIRY) {
+        inquiries_take_letter(&cluster->inquiries, letter);
+    } else {
+        attachments_take_letter(cluster->attachments, letter);
+    }
     return 1;
 }
 

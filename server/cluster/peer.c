@@ -209,7 +209,7 @@ static void send_hello(struct peer *peer)
                 .version_min = PEER_VERSION_MIN,
                 .version_max = PEER_VERSION_MAX,
                 .abilities = format_gate_abilities(cluster) | PEER_CAUSES_BY_STRAND |
-                             (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
+                             PEER_KNOWS_TAGS | (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),
                 .cluster = identity->cluster,
@@ -434,8 +434,10 @@ static bool take_ask_of_driver(struct peer *peer, const struct peer_ask *ask)
         peer_ask_chunk(peer, ask);
     } else if (ask->kind == ASK_COUNTS) {
         peer_ask_counts(peer, ask);
+    } else if (ask->kind == ASK_ECHO) {
+        peer_send(peer, &(struct peer_message){.kind = PEER_ANSWER, .answer.token = ask->token});
     }
-    return ask->kind == ASK_CHUNK || ask->kind == ASK_COUNTS;
+    return ask->kind == ASK_CHUNK || ask->kind == ASK_COUNTS || ask->kind == ASK_ECHO;
 }
 
 static int take_shown(struct peer *peer, const struct peer_shown *shown)
@@ -454,6 +456,7 @@ static bool take_answer_of_driver(struct peer *peer, const struct peer_answer *a
     if (!(answer->token & TOKEN_OF_DRIVER)) {
         return false;
     }
+    peer_take_echo(peer, answer);
     cluster_counts_answer(peer->cluster, peer, answer);
     cluster_repair_answer(peer->cluster, peer, answer);
     return true;
@@ -482,6 +485,12 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         return peer_take_vector(peer, message->vector, &peer->in.causes);
     case PEER_SHOWN:
         return take_shown(peer, &message->shown);
+    case PEER_TAG:
+        inquiries_take_question(peer, &message->tag);
+        return 0;
+    case PEER_TAG_ANSWER:
+        inquiries_take_answer(peer, &message->tag_answer);
+        return 0;
     case PEER_PULL:
         err = peer_pull(peer, &message->pull);
         break;

@@ -127,6 +127,8 @@ static void pack_message(struct packer *packer, struct peer_message *message)
     case PEER_UNPULL:
     case PEER_CREDIT:
     case PEER_LOST:
+    case PEER_TAG:
+    case PEER_TAG_ANSWER:
         return;
     case PEER_CHUNKS:
         break;

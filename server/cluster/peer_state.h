@@ -119,6 +119,13 @@ struct peer_causes_out {
     struct peer_item postponed; // the message that must follow that CAUSES
 };
 
+struct peer_distance {
+    struct instant due; // of the next echo; INSTANT_NEVER: one is under way, or none is needed
+    struct instant sent_at;
+    uint32_t echoes;
+    struct duration quickest;
+};
+
 struct peer {
     struct list_node link; // of the cluster's
     struct list_node ready_link;
@@ -172,6 +179,10 @@ struct peer {
 
     uint32_t note_flags; // of the last note that was queued, without NOTE_WHOLE
 
+    struct peer_distance distance;
+    uint32_t tags_asked;     // this node's questions without an answer
+    uint32_t tags_looked_up; // the other side's questions in the store
+
     struct peer_in in;
     struct peer_out out;
     struct version_vector shown_with_job; // when the newest forwarded job was first checked
@@ -185,6 +196,11 @@ struct peer {
     size_t numbered_bytes;      // of events sent in NUMBERED since chunks last had their turn
     bool is_member;             // false: not known yet
 };
+
+static inline bool peer_knows_tags(const struct peer *peer)
+{
+    return (peer->hello->message.hello.abilities & PEER_KNOWS_TAGS) != 0;
+}
 
 static inline size_t slot_length(const struct peer_message *message)
 {

@@ -17,7 +17,7 @@
 // attributes are left out, so the copy of a numbered event is a plain event. It gets the time to
 // live that the event has left.
 static int attributes_with_was(struct reissue *reissue, const struct event *event,
-                               struct event_id id, uint64_t timestamp_ms)
+                               struct event_id id, uint64_t timestamp_ms, bool keeps_key)
 {
     uint64_t stored_ms = misdatings_correct(reissue->misdatings, id, timestamp_ms);
     uint64_t ttl_ms = ttl_left_ms(event_ttl_ms(event), stored_ms, reissue->now_ms);
@@ -34,7 +34,7 @@ static int attributes_with_was(struct reissue *reissue, const struct event *even
             !attribute_key_is_system(name) && !bytes_equal(name, bytes_of_text(ATTRIBUTE_PARENT));
     }
     bool has_parent = !event_id_is_none(event_parent(event));
-    if (err == 0 && count + has_parent + (ttl_ms != 0) < ATTRIBUTES_MAX &&
+    if (err == 0 && count + has_parent + (ttl_ms != 0) + keeps_key < ATTRIBUTES_MAX &&
         event->attributes.length + REISSUED_WAS_BYTES_MAX <= ATTRIBUTES_BYTES_MAX) {
         event_id_encode_key(id, key);
         attributes[count++] = (struct attribute){
@@ -90,10 +90,15 @@ static int add_event(struct reissue *reissue, const struct event *event, struct 
     if (reissued_before_has(reissue, id.counter, event)) {
         return 0;
     }
-    int err = attributes_with_was(reissue, event, id, timestamp_ms);
+    struct event_origin origin;
+    bool has_local_key = id.actor < SERIES_ACTOR_MIN && event_origin_of(event, &origin);
+    int err = attributes_with_was(reissue, event, id, timestamp_ms, has_local_key);
+    const struct event copy = {
+        .name = event->name, .data = event->data, .attributes = buffer_bytes(&reissue->attributes)};
+    origin.count = 1; // the copies of the produce's other events need not be its neighbours
     if (err == 0) {
-        err = event_append(&reissue->events, event->name, event->data,
-                           buffer_bytes(&reissue->attributes));
+        err = has_local_key ? event_append_numbered(&reissue->events, &copy, NULL, &origin)
+                            : event_append(&reissue->events, copy.name, copy.data, copy.attributes);
     }
     return err ? err : count_event(reissue, before);
 }

@@ -64,6 +64,7 @@ enum config_key {
     CONFIG_COMPRESSION,
     CONFIG_MAX_EVENT_BYTES,
     CONFIG_AFTER_TIMEOUT_MS,
+    CONFIG_DEFAULT_REPLICAS,
     CONFIG_DISK_RESERVE_MB,
     CONFIG_SCRUB_DAYS,
     CONFIG_LOG_LEVEL,
@@ -144,6 +145,7 @@ struct config {
     uint64_t compression;     // enum config_compression
     uint64_t max_event_bytes;
     uint64_t after_timeout_ms;
+    uint64_t default_replicas;
     uint64_t disk_reserve_mb; // or CONFIG_AUTO
     uint64_t scrub_days;      // 0: never
     uint64_t log_level;

@@ -36,7 +36,8 @@ enum {
     HEAD_BYTES_MAX = 512,        // of a message without its views: numbers, names, uuids
     SERVER_FEATURES = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                       FEATURE_GONE | FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
-                      FEATURE_SAFE_POINTS | FEATURE_LAST_ID | FEATURE_QUEUES | FEATURE_ADMINISTERS,
+                      FEATURE_SAFE_POINTS | FEATURE_LAST_ID | FEATURE_QUEUES | FEATURE_ADMINISTERS |
+                      FEATURE_ONCE,
 };
 
 static const char NOT_WEIR[] = "not the weir protocol";
@@ -361,6 +362,11 @@ static int take_hello(struct native *native, const struct request *request)
     item.head.hello.version =
         hello->version_max < PROTOCOL_VERSION_MAX ? hello->version_max : PROTOCOL_VERSION_MAX;
     item.head.hello.features = hello->features & SERVER_FEATURES;
+    uint8_t lane_seed[sizeof(struct hash128)];
+    if ((hello->features & FEATURE_ONCE) &&
+        service_random(native->service, lane_seed, sizeof lane_seed)) {
+        item.head.hello.lane_seed = bytes_of(lane_seed, sizeof lane_seed);
+    }
     native->had_access = session_denial(native->session) == NULL;
     item.head.hello.tells_seals &= native->had_access;
     native->wants_progress = (hello->features & FEATURE_PROGRESS) != 0;

@@ -122,6 +122,8 @@ static size_t views_length(const struct peer_message *message)
     case PEER_CHUNKS:
     case PEER_FORWARD_END:
     case PEER_LOST:
+    case PEER_TAG:
+    case PEER_TAG_ANSWER:
         break;
     }
     return 0;

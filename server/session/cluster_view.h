@@ -9,6 +9,23 @@
 
 struct node;
 
+// The default second copy of a produce (server/cluster/step_watch.h). The loops write the last
+// four.
+struct second_copies {
+    atomic_uint step_period; // counts the changes between "in step" and "out of step"
+    atomic_uint_fast64_t window_bytes;
+    atomic_uint_fast64_t waiting_bytes; // of the launched produces that want a second copy
+    atomic_uint_fast64_t confirmed_bytes;
+    atomic_uint_fast64_t unpaced_bytes;
+    atomic_uint_fast64_t largest_bytes;
+};
+
+// Whether a nearby member keeps up in this period.
+static inline bool step_period_is_good(uint32_t period)
+{
+    return period % 2 == 1;
+}
+
 struct cluster_view {
     atomic_bool has_cluster; // false: a node without a driver, as in tests: what it holds is stable
     atomic_bool may_produce;
@@ -33,6 +50,7 @@ struct cluster_view {
     atomic_uint_fast64_t held_by[REPLICAS_MAX + 1]; // [n]: own counter that n nodes hold, from 1 on
     atomic_uint held_actor;                         // whose counters those are; set before them
     atomic_uint members;                            // not retired, this one included
+    struct second_copies copies;
 
     // A stopping node sets `must_resign`, wakes the first loop, and waits until `is_leader` and
     // `is_coordinator` are false.

@@ -15,6 +15,7 @@
 #include "server/session/access/audit.h"
 #include "server/session/ask.h"
 #include "server/session/node.h"
+#include "server/session/produce/inquiry.h"
 #include "server/session/query/number_lookup.h"
 #include "server/session/readiness.h"
 #include "server/session/service_state.h"
@@ -339,7 +340,8 @@ static struct consumer *consumer_new(struct session *session, const struct reque
     // Stripping would decompress chunks, and send many times the consumer's window.
     consumer->attach->takes_chunks =
         session_takes_chunks(session) &&
-        (session_takes_numbers(session) || !service_may_hold_numbers(session->service));
+        (session_takes_numbers(session) || (!service_may_hold_numbers(session->service) &&
+                                            !node_has_local_keys(session->service->node)));
     uint64_t credit = request->attach.credit_bytes;
     consumer->credit_kept =
         credit > 0 ? sensible_credit(credit) : SUBSCRIPTION_CREDIT_BYTES_DEFAULT;
@@ -629,6 +631,8 @@ void letters_deliver(struct service *service)
         list_remove(link);
         if (letter->kind == LETTER_CALL) {
             take_call(letter_call(letter));
+        } else if (letter->kind == LETTER_INQUIRY) {
+            inquiry_returned(letter);
         } else {
             take_for_consumer(letter->consumer, letter);
         }

@@ -79,6 +79,7 @@ void letter_fill(struct letter *letter, uint64_t delivered, struct reply *head)
     case LETTER_ENDED:
         fill_ended(letter, delivered, head);
         return;
+    case LETTER_INQUIRY:
     case LETTER_CANCEL:
     case LETTER_CREDIT:
     case LETTER_UNTAKEN:

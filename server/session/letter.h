@@ -17,7 +17,8 @@ struct consumer;
 struct node;
 
 enum letter_kind {
-    LETTER_CALL, // both ways: it is the head of a struct call
+    LETTER_CALL,    // both ways: it is the head of a struct call
+    LETTER_INQUIRY, // likewise, of a struct inquiry
     // to the first loop
     LETTER_CANCEL, // ends a session's open TAKEs; not answered
     LETTER_CREDIT,

@@ -19,6 +19,8 @@ static void add_loop(struct node_metrics *sums, const struct loop_metrics *loop)
     }
     sums->conflicts += counter_read(&loop->conflicts);
     sums->relayed_skipped += counter_read(&loop->relayed_skipped);
+    sums->single_copies += counter_read(&loop->single_copies);
+    sums->repeats_found += counter_read(&loop->repeats_found);
     sums->last_ids_skipped += counter_read(&loop->last_ids_skipped);
     latency_add(&sums->plain_produces, &loop->plain_produces);
     latency_add(&sums->numbered_produces, &loop->numbered_produces);
@@ -42,6 +44,7 @@ void metrics_read(struct service *service, struct node_metrics *metrics_out)
         .timers_overdue_ms = atomic_load(&node->view.timers_overdue_ms),
         .timers_set = atomic_load(&node->view.timers_set),
         .timers_cancelled = atomic_load(&node->view.timers_cancelled),
+        .keys_doubled = store_keys_doubled(node->store),
         .timers_fired = atomic_load(&node->view.timers_fired),
     };
     for (uint32_t i = 0; i < node->services_max; i++) {

@@ -20,6 +20,8 @@ struct loop_metrics {
     atomic_uint_fast64_t conflicts;
     atomic_uint_fast64_t relayed_skipped; // see missing_causes.h
     atomic_uint_fast64_t last_ids_skipped;
+    atomic_uint_fast64_t single_copies; // produces with REMARK_ONE_COPY
+    atomic_uint_fast64_t repeats_found; // and with REMARK_REPEATED
     struct latency_recorder plain_produces;
     struct latency_recorder numbered_produces;
     atomic_uint_fast64_t causes_skipped; // gaps that cause_watch.h has given up
@@ -36,6 +38,9 @@ struct node_metrics {
     uint64_t conflicts;
     uint64_t relayed_skipped;
     uint64_t last_ids_skipped;
+    uint64_t single_copies;
+    uint64_t repeats_found;
+    uint64_t keys_doubled;
     struct refusal_counts refusals;
     struct latency_totals plain_produces;
     struct latency_totals numbered_produces;

@@ -32,6 +32,8 @@ int node_new(const struct node_config *config, struct node **node_out)
     }
     node->data_bytes_max = config->data_bytes_max;
     node->compress = config->compress;
+    node->has_one_replica = config->has_one_replica;
+    pthread_mutex_init(&node->claims.lock, NULL);
     node->connections_max = config->connections_max;
     node->append_bytes_max = config->append_bytes_max > 0 ? config->append_bytes_max : UINT64_MAX;
     node->step_budget.bytes_max =
@@ -68,6 +70,7 @@ void node_free(struct node *node)
         identity = previous;
     }
     pthread_mutex_destroy(&node->why_lock);
+    pthread_mutex_destroy(&node->claims.lock);
     missing_causes_deinit(&node->causes, node->store);
     reported_end_deinit(&node->reported_end);
     buffer_deinit(&node->cluster_alarms);

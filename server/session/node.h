@@ -16,6 +16,7 @@
 #include "server/session/cluster_view.h"
 #include "server/session/former_clusters.h"
 #include "server/session/metrics.h"
+#include "server/session/produce/local_key.h"
 #include "server/session/produce/missing_causes.h"
 #include "server/session/produce/produce_pace.h"
 #include "server/session/produce/refusals.h"
@@ -57,6 +58,8 @@ struct node {
     atomic_uint_fast64_t append_bytes[2];
     struct produce_pace pace;
     struct missing_causes causes;
+    struct key_claims claims;
+    bool has_one_replica; // as in node_config
     struct reported_end reported_end;
     struct step_budget step_budget;
     struct window_budget window_budget;
@@ -97,6 +100,12 @@ static inline const struct identity *node_identity(const struct node *node)
 static inline uint16_t node_actor(const struct node *node)
 {
     return node_identity(node)->actor;
+}
+
+// Whether the cluster's format allows them.
+static inline bool node_has_local_keys(const struct node *node)
+{
+    return identity_format(node_identity(node)) >= FORMAT_LOCAL_KEYS;
 }
 
 // A wait for a member, scaled by the setting cluster_timeout.

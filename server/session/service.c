@@ -102,6 +102,25 @@ uint64_t service_wall_ms(const struct service *service)
     return service->env.wall_ms(service->env.context);
 }
 
+const struct uuid *service_node(const struct service *service)
+{
+    return &node_identity(service->node)->node;
+}
+
+bool service_random(struct service *service, uint8_t *out, size_t length)
+{
+    if (service->env.random) {
+        service->env.random(service->env.context, out, length);
+    }
+    return service->env.random != NULL;
+}
+
+uint64_t service_uptime_ms(const struct service *service)
+{
+    int64_t ns = service->now.ns - service->node->started.ns;
+    return ns > 0 ? (uint64_t)(ns / duration_ms(1).ns) : 0;
+}
+
 bool service_has_other_members(const struct service *service)
 {
     const struct cluster_view *view = &service->node->view;
@@ -174,6 +193,7 @@ bool service_is_fatal(const struct service *service, struct reason *fatal_out)
 void service_append(struct service *service, struct append *append, enum append_owner owner)
 {
     append->owner = owner;
+    append->uptime_ms = service_uptime_ms(service);
     service->in_flight++;
     store_append(service->port, append);
     service_wake(service); // a turn hands it over

@@ -38,6 +38,7 @@ struct node_config {
     uint64_t append_bytes_max;       // of each of node->append_bytes; 0: no limit
     size_t reader_bytes_max;         // sizes all budgets of subscriptions; 0: the default
     bool compress;                   // bodies, with LZ4
+    bool has_one_replica;            // by default, produces wait for no second copy
     uint32_t after_timeout_ms;       // default of `after` and of waiting for a parent
     uint32_t cluster_timeout_ms;     // 0: the default
     uint32_t follower_timeout_ms;    // 0: the default
@@ -71,10 +72,15 @@ bool service_is_idle(const struct service *service);
 // Set once the store cannot commit any more: the process must end with `fatal_out`'s text.
 bool service_is_fatal(const struct service *service, struct reason *fatal_out);
 
+// Fills the bytes with numbers that nobody can guess. Returns false if the node has no such source.
+bool service_random(struct service *service, uint8_t *out, size_t length);
+
 // Fills REPLY_HELLO but for id, cursor, version and features.
 void service_describe(struct service *service, struct reply *hello_out);
 // Returns false if the node has no cluster yet, or no events, so that it may join another cluster.
 bool service_lasting_cluster(struct service *service, struct uuid *cluster_out);
+
+const struct uuid *service_node(const struct service *service);
 
 bool service_has_other_members(const struct service *service);
 
@@ -130,6 +136,11 @@ void session_set_failing_alone(struct session *session);
 // Whether this node lacks the events of a numbered produce that it has answered in this session. A
 // barrier ends that state.
 bool session_lacks_own_writes(const struct session *session);
+
+// Makes the session's next read wait for the client's last write, which may have gone to another
+// node. Returns SESSION_SATURATED while that wait lasts, or else 0.
+int session_await_last_id(struct session *session, const struct last_id *last_id,
+                          struct instant now) MUST_CHECK;
 
 // The client goes on in a new session, whose reads must see the writes of the `earlier` session.
 void session_inherit_writes(struct session *session, const struct session *earlier);

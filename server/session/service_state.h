@@ -93,6 +93,8 @@ struct service {
 // The node's vector as cursor; the view stays valid until the next turn.
 struct bytes service_cursor(struct service *service);
 
+uint64_t service_uptime_ms(const struct service *service); // as of `now`
+
 // Asks for another turn.
 static inline void service_wake(struct service *service)
 {
@@ -122,6 +124,7 @@ enum read_owner {
     READ_OF_ROWS,
     READ_OF_RETENTION,
     READ_OF_TIMERS,
+    READ_OF_LOCAL_KEY,
 };
 enum append_owner {
     APPEND_OF_PRODUCE,
@@ -142,6 +145,7 @@ enum append_owner {
     APPEND_OF_SPARE,
     APPEND_OF_CAUSE_WATCH,
     APPEND_OF_SHOWING,
+    APPEND_OF_INQUIRY,
 };
 void service_read(struct service *service, struct read *read, enum read_owner owner);
 // The same for a small READ_ROWS, inside a turn. An idle loop may run it itself after that turn.

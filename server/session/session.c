@@ -32,6 +32,7 @@ int session_open(struct service *service, void *owner, struct session **session_
     }
     session->service = service;
     session->owner = owner;
+    waiter_init(&session->own_write.waiter, session);
     list_init(&session->link);
     list_init(&session->ready_link);
     list_init(&session->patient_link);

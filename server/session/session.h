@@ -8,6 +8,7 @@
 #include "proto/base/list.h"
 #include "proto/model/access_event.h"
 #include "proto/model/subscription_row.h"
+#include "server/session/own_write.h"
 #include "server/session/produce/numbered_request.h"
 #include "server/session/produce/produce_pace.h"
 #include "server/session/service.h"
@@ -120,11 +121,13 @@ struct session {
     uint32_t plain_launched;           // produces in the store
     bool is_pipeline_refused;          // belongs to the store while it has any of them
     uint32_t numbered_launched;        // numbered produces that the router has, or is about to get
+    bool has_unsettled;                // see produces_refuse_rest
     bool has_numbered_failed;          // as "not stored" or "unknown": no further one is accepted
     struct event_id numbered_head;     // of the last numbered produce or barrier that succeeded
     struct numbered_pipeline pipeline; // belongs to the first loop
     struct slab_source numbered_slabs; // holds a slab only while numbered_launched > 0
 
+    struct own_write own_write;
     struct list_node queries;        // all
     struct list_node queries_queued; // not started
     uint32_t queries_count;

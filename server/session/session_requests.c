@@ -15,6 +15,7 @@
 #include "server/session/produce/produce.h"
 #include "server/session/produce/produce_queue.h"
 #include "server/session/produce/refusals.h"
+#include "server/session/produce/replica_wait.h"
 #include "server/session/query/query.h"
 #include "server/session/readiness.h"
 #include "server/session/service_state.h"
@@ -25,6 +26,12 @@
 static bool is_produce(const struct request *request)
 {
     return request->kind == REQUEST_PRODUCE || request->kind == REQUEST_NUMBERED;
+}
+
+static bool is_read(const struct request *request)
+{
+    enum request_handler handler = request_type_of(request->kind)->handler;
+    return handler == HANDLER_QUERY || handler == HANDLER_SUBSCRIBE;
 }
 
 static void submit_about_subscription(struct session *session, const struct request *request)
@@ -131,7 +138,11 @@ int session_submit(struct session *session, const struct request *request, struc
         submit_about_subscription(session, request);
         return 0;
     }
-    if (session_is_full(session) || (is_produce(request) && produce_must_wait(session, request))) {
+    if (request->kind == REQUEST_PING) {
+        own_write_set(session, &request->ping.last_id);
+    }
+    if (session_is_full(session) || (is_produce(request) && produce_must_wait(session, request)) ||
+        (is_read(request) && own_write_is_awaited(session))) {
         session->is_saturated = true;
         return SESSION_SATURATED;
     }
@@ -158,6 +169,14 @@ int session_submit(struct session *session, const struct request *request, struc
     return 0;
 }
 
+int session_await_last_id(struct session *session, const struct last_id *last_id,
+                          struct instant now)
+{
+    session->service->now = now;
+    own_write_set(session, last_id);
+    return own_write_is_awaited(session) ? SESSION_SATURATED : 0;
+}
+
 void session_close(struct session *session)
 {
     if (!session) {
@@ -175,7 +194,9 @@ void session_close(struct session *session)
     }
     consumers_close(session);
     queries_close(session);
-    produces_close(session);
+    produces_drop(session);
+    replica_waits_drop(session);
+    waiter_deinit(&session->own_write.waiter);
     session_drop_answers(session);
     list_remove(&session->link);
     list_remove(&session->ready_link);

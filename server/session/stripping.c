@@ -1,18 +1,36 @@
-// Only the chunks of a series have these attributes. So a delivery without such an actor costs one
-// walk over its headers, and goes out from the shared block as before.
+// A delivery without these attributes goes out from the shared block. Only a series has numbers,
+// but any chunk may have a local key.
 
 #include "server/session/stripping.h"
 
 #include "proto/model/numbered.h"
 #include "server/session/block_run.h"
+#include "server/session/node.h"
 #include "server/session/service_state.h"
 
-static bool has_series(enum block_kind kind, struct bytes rest)
+static bool has_local_key(struct bytes events)
 {
+    while (events.length > 0) {
+        struct event event;
+        struct event_origin origin;
+        event_next_trusted(&events, &event);
+        if (event_may_have_local_key(&event) && event_origin_of(&event, &origin)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool needs_stripping(struct service *service, enum block_kind kind, struct bytes rest)
+{
+    bool may_have_keys = node_has_local_keys(service->node);
     while (rest.length > 0) {
         struct block_run run;
+        struct slice slice;
         block_run_next(kind, &rest, &run);
-        if (run.actor >= SERIES_ACTOR_MIN) {
+        if (run.actor >= SERIES_ACTOR_MIN ||
+            (may_have_keys && (block_run_slice(kind, &run, &service->selection.body, &slice) != 0 ||
+                               has_local_key(slice.events)))) {
             return true;
         }
     }
@@ -49,7 +67,7 @@ static int strip_runs(enum block_kind kind, struct bytes rest, struct selection_
         block_run_next(kind, &rest, &run);
         *events_out += run.count;
         err = block_run_slice(kind, &run, &scratch->body, &slice);
-        if (err == 0 && run.actor >= SERIES_ACTOR_MIN) {
+        if (err == 0 && (run.actor >= SERIES_ACTOR_MIN || has_local_key(slice.events))) {
             err = strip_slice(&slice, &stripped);
         }
         if (err == 0) {
@@ -75,7 +93,7 @@ void session_strip_item(struct session *session, struct session_item *item)
         return;
     }
     struct bytes runs = bytes_of(stored->data + item->offset, item->length);
-    if (!has_series(stored->kind, runs)) {
+    if (!needs_stripping(session->service, stored->kind, runs)) {
         return;
     }
     struct selection_scratch *scratch = &session->service->selection;

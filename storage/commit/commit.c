@@ -146,6 +146,10 @@ static int builder_add(struct builder *builder, struct append *append)
         return builder_skip_cause(builder, append);
     case APPEND_SHOW:
         return builder_show(builder, append);
+    case APPEND_FIND_TAG:
+    case APPEND_SHUT_OUT:
+    case APPEND_FOUND:
+        return 0;
     }
     append->result = ERR_INVALID;
     return 0;
@@ -195,6 +199,36 @@ static bool commit_refuse(const struct store *store, const struct append *append
     return is_refused;
 }
 
+// A repeat is looked up first, because a node with a full disk can still answer it. Like any other
+// produce, it gets no result ahead of a refused one.
+static int commit_add(struct builder *builder, struct append *append)
+{
+    struct store *store = builder->store;
+    bool is_cut_off = append->is_pipeline_refused && *append->is_pipeline_refused;
+    if (append->kind == APPEND_FOUND && !is_cut_off) {
+        append->result = STORE_REPEATED;
+        return 0;
+    }
+    bool has_tag = append->tag.attempt.first != 0 && !is_cut_off;
+    int err = has_tag ? commit_find_tag(store, append) : 0;
+    if (err || append->result != 0) {
+        if (append->is_pipeline_refused && append->result != STORE_REPEATED) {
+            *append->is_pipeline_refused |= !IS_PLANTED(PLANTED_TAG_LEAVES_PIPELINE_OPEN);
+        }
+        return err;
+    }
+    if (commit_refuse(store, append)) {
+        err = IS_PLANTED(PLANTED_FULL_DISK_STORES) ? builder_add(builder, append) : 0;
+        append->result = ERR_FULL;
+        return err;
+    }
+    err = builder_add(builder, append);
+    if (err == 0 && has_tag && append->result == 0 && append->kind != APPEND_FIND_TAG) {
+        commit_note_tag(store, append);
+    }
+    return err;
+}
+
 static int commit_build(struct store *store, uint64_t now_ms)
 {
     struct builder builder = {.store = store, .now_ms = now_ms, .bytes_left = commit_bytes(store)};
@@ -209,13 +243,9 @@ static int commit_build(struct store *store, uint64_t now_ms)
     }
     for (struct append *append = store->commit->appends.first; append != NULL && result == 0;
          append = append->next) {
-        if (commit_refuse(store, append)) {
-            result = IS_PLANTED(PLANTED_FULL_DISK_STORES) ? builder_add(&builder, append) : 0;
-            append->result = ERR_FULL;
-        } else {
-            result = builder_add(&builder, append);
-        }
+        result = commit_add(&builder, append);
     }
+    commit_put_tags(store);
     if (result == 0) {
         result = builder_close_chunk(&builder, 0);
     }
@@ -241,6 +271,7 @@ static void commit_begin(struct store *store)
     undo->heads_count = 0;
     store->commit->must_write = false;
     store->commit->has_thin_chunk = false;
+    store->commit->undo->tags = store->commit->tags;
     disk_batch_clear(store->commit->batch);
     assert(store->commit->blocks_count == 0);
 }
@@ -259,6 +290,7 @@ static void commit_undo(struct store *store)
     store->commit->branches = undo->branches;
     actor_set(store, undo->actor);
     commit_undo_gone(store);
+    commit_undo_tags(store);
     holdback_undo(&store->commit->holdback);
     for (size_t i = 0; i < store->commit->blocks_count; i++) {
         block_unref(store->commit->blocks[i]);
@@ -444,6 +476,7 @@ void commit_deinit(struct store *store)
         return;
     }
     heads_deinit(&store->commit->heads);
+    lane_table_free(store->commit->tags.lanes);
     disk_batch_free(store->commit->batch);
     disk_batch_free(store->commit->lease_batch);
     buffer_deinit(&store->commit->body);

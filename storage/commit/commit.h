@@ -5,8 +5,17 @@
 #include "proto/model/chunk.h"
 #include "storage/causal/holdback.h"
 #include "storage/causal/relayed_events.h"
+#include "storage/commit/lane_table.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
+
+// Times are in ms on a clock that counts only while the node runs, and continues after a start.
+struct commit_tags {
+    struct lane_table *lanes; // NULL: not loaded
+    uint64_t era;             // pages of other eras are ignored
+    uint64_t dropped_ms;      // as on the disk; see lane_table_dropped_ms
+    uint64_t started_ms;      // the time at this start; 0: not known yet
+};
 
 // How to undo a commit that failed before it was written.
 struct commit_undo {
@@ -15,7 +24,8 @@ struct commit_undo {
     uint16_t actor;
     struct totals totals;
     struct own_branches branches;
-    struct head *heads; // as they were before this commit touched them
+    struct commit_tags tags; // without its table
+    struct head *heads;      // as they were before this commit touched them
     size_t heads_count;
     size_t heads_capacity;
 };
@@ -53,6 +63,7 @@ struct commit {
     struct gone_state gone;    // valid if has_changed_gone
     struct list_node removals; // struct pending_removal, of the commit being built
     struct own_branches branches;
+    struct commit_tags tags;
 
     atomic_int_fast64_t commit_since_us; // monotonic; 0: no commit is running
     struct duration last_sync; // of the running commit, or 0; belongs to the thread with the turn
@@ -133,6 +144,20 @@ int builder_add_actor(struct builder *builder, struct append *append) MUST_CHECK
 int builder_add_yield(struct builder *builder, struct append *append) MUST_CHECK;
 // Changes which actor this node is; the committing thread's.
 void actor_set(struct store *store, uint16_t actor);
+
+// --- commit_tags.c: the tags of produces. An error is ERR_MEMORY, and fails the whole commit
+// ------
+
+// Sets the result of an append with a tag as struct append_tag says, and changes no lane.
+int commit_find_tag(struct store *store, struct append *append) MUST_CHECK;
+// Notes an attempt that was not found: a produce that is in the commit now, or APPEND_SHUT_OUT.
+void commit_note_tag(struct store *store, const struct append *append);
+// The table may lack attempts that this node has stored.
+int commit_forget_tags(struct store *store, const struct append *cause) MUST_CHECK;
+void commit_put_tags(struct store *store);
+void commit_undo_tags(struct store *store);
+// At a start: adds the table's state to the commit's batch. ERR_IO.
+int commit_recover_tags(struct store *store, bool has_lost) MUST_CHECK;
 
 // --- commit_gone.c: removals. An error is ERR_MEMORY, and fails the whole commit -----------------
 

@@ -537,6 +537,9 @@ int builder_add_chunks(struct builder *builder, struct append *append)
     struct holdback *holdback = &builder->store->commit->holdback;
     chunk_header_load(rest.data, &header);
     result = holdback_set_causes(holdback, header.actor, append->causes);
+    if (result == 0 && header.actor == builder->store->config.actor) {
+        result = commit_forget_tags(builder->store, append); // the disk had lost these events
+    }
     for (size_t i = 0; rest.length > 0 && result == 0; i++) {
         result = chunk_next(&rest, &header, &chunk);
         assert(result == 0);

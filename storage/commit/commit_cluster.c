@@ -91,6 +91,9 @@ int builder_add_actor(struct builder *builder, struct append *append)
     if (result == 0 && append->first > store->commit->clock) {
         store->commit->clock = append->first;
     }
+    if (result == 0 && store->config.actor != 0 && store->config.actor != append->actor) {
+        result = commit_forget_tags(store, append); // a rescue gives the events new ids
+    }
     if (result == 0) {
         actor_set(store, append->actor);
     }

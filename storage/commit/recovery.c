@@ -745,6 +745,7 @@ int store_recover(struct store *store, struct store_recovery *recovery, bool *lo
     if (result == 0) {
         result = scrub_load(store);
     }
+    result = result ? result : commit_recover_tags(store, *lost_out);
     if (result == 0) {
         struct disk_batch *batch = store->commit->batch;
         batch_put_u64(batch, META_FORMAT, LOG_FORMAT);

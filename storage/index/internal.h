@@ -198,9 +198,11 @@ struct index_rows {
     bool is_newest_noted;
     struct row_tail *tail; // NULL: all rows are in the batch or on the disk
     struct key_table keys;
-    struct numbered_names *names; // see index_report_names; may be NULL
-    struct row_watermark shown;   // under the index's lock
-    struct row_tail *shown_tail;  // likewise; NULL or a reference to `tail`
+    struct numbered_names *names;  // see index_report_names; may be NULL
+    index_key_doubled *on_doubled; // may be NULL
+    void *context;
+    struct row_watermark shown;  // under the index's lock
+    struct row_tail *shown_tail; // likewise; NULL or a reference to `tail`
 };
 
 struct index {
@@ -286,8 +288,8 @@ int index_number_decode(struct bytes value, uint32_t *number_out) MUST_CHECK;
 // Reads the note of the newest row. ERR_MEMORY, ERR_IO, ERR_CORRUPT.
 int index_rows_load(struct index *index) MUST_CHECK;
 // Puts the rows of a chunk into the tail or the batch, if it has any.
-int index_rows_add(struct index *index, const struct chunk_header *header,
-                   struct bytes body) MUST_CHECK;
+int index_rows_add(struct index *index, const struct chunk_header *header, struct bytes body,
+                   bool may_have_local_keys) MUST_CHECK;
 // Writes the tail and the batch. Errors of index_flush.
 int index_rows_write(struct index *index) MUST_CHECK;
 // Sets the watermark of rows back to the state on the disk, and drops the tail. ERR_MEMORY.

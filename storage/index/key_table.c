@@ -134,6 +134,17 @@ uint64_t key_row_hash(const struct key_table *table, struct bytes name, const ui
     return hash64_keyed(bytes_of(key, KEY_HASH_LENGTH), hash64_keyed(name, table->seed));
 }
 
+bool key_row_accepts(const struct key_row *key, const struct row_reader *reader,
+                     const struct row *row)
+{
+    for (uint32_t i = 0; i < key->ignored_count; i++) {
+        if (event_id_compare(key->ignored[i], row->id) == 0) {
+            return false;
+        }
+    }
+    return !reader || row_reader_sees(reader, row);
+}
+
 // --- The filter --------------------------------------------------------------------------------
 
 // Sorted hashes go through the filter from front to back.
@@ -516,7 +527,7 @@ static int search_page(struct key_search *search, uint32_t page)
         }
         if (memcmp(stored.key, search->key->key, KEY_HASH_LENGTH) == 0 &&
             bytes_equal(stored.name, search->key->name) &&
-            row_reader_sees(search->reader, &stored.row)) {
+            key_row_accepts(search->key, search->reader, &stored.row)) {
             search->key->row = stored.row;
             search->is_found = true;
             search->found_page = page;
@@ -575,6 +586,9 @@ static int search_single_rows(struct key_search *search)
 
 int key_table_find(const struct row_reader *reader, struct key_row *key)
 {
+    if (reader->tail && row_tail_find_key(reader->tail, key, reader)) {
+        return 0;
+    }
     struct index *index = reader->index;
     struct key_search search = {.index = index, .key = key, .reader = reader};
     int err = search_trie(&search);

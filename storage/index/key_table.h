@@ -10,12 +10,20 @@ struct index;
 struct row_reader;
 struct row_tail;
 
+enum { KEY_ROWS_IGNORED_MAX = 4 };
+
 struct key_row {
     struct bytes name;
     const uint8_t *key; // the result of key_hash
     uint64_t hash;      // the result of key_row_hash
     struct row row;
+    const struct event_id *ignored; // a search passes over the rows of these events
+    uint32_t ignored_count;
 };
+
+// Whether a search may find this row of the key. Without a reader, it finds any row.
+bool key_row_accepts(const struct key_row *key, const struct row_reader *reader,
+                     const struct row *row);
 
 // Readers use `seed`, `has_single_rows` and the filter, which are replaced only while the index is
 // emptied.
@@ -52,7 +60,8 @@ void key_table_prefetch(const struct key_table *table, uint64_t hash); // any th
 // Whether the memory alone shows that the table lacks the key. Any thread.
 bool key_table_excludes(const struct key_table *table, uint64_t hash);
 
-// Any thread. Sets key->row to the last stored row of the key that the reader may see. Returns 0,
+// Any thread. Sets key->row to the last row of the key in the tail or the table that
+// key_row_accepts. Returns 0,
 // KEY_NOT_FOUND or an error of key_table_open.
 enum { KEY_NOT_FOUND = 1 };
 int key_table_find(const struct row_reader *reader, struct key_row *key) MUST_CHECK;

@@ -138,21 +138,6 @@ static int find_from_time(struct run_search *search, struct row_lookup *lookup)
     return 0;
 }
 
-static int find_key(struct row_reader *reader, struct row_lookup *lookup)
-{
-    assert(lookup->producer.length == KEY_HASH_LENGTH);
-    const struct row_tail *tail = reader->tail;
-    struct key_row key = {.name = lookup->name, .key = lookup->producer.data};
-    key.hash = key_row_hash(&reader->index->rows.keys, key.name, key.key);
-    int result = 0;
-    if (!tail ||
-        !row_tail_find_key(tail, &key, row_reader_counter_max(reader, row_tail_actor(tail)))) {
-        result = key_table_find(reader, &key);
-    }
-    lookup->row = key.row;
-    return result == KEY_NOT_FOUND ? ROW_NONE : result;
-}
-
 void row_reader_probe_keys(const struct row_reader *reader, struct key_probe *probes,
                            uint32_t count)
 {
@@ -166,7 +151,7 @@ void row_reader_probe_keys(const struct row_reader *reader, struct key_probe *pr
     }
     for (uint32_t i = 0; i < count; i++) {
         struct key_row key = {.name = probes[i].name, .key = probes[i].key, .hash = probes[i].hash};
-        probes[i].is_new = (!reader->tail || !row_tail_find_key(reader->tail, &key, COUNTER_MAX)) &&
+        probes[i].is_new = (!reader->tail || !row_tail_find_key(reader->tail, &key, NULL)) &&
                            key_table_excludes(keys, key.hash);
     }
 }
@@ -208,11 +193,31 @@ static bool is_stale(const struct row_reader *reader, const struct row *row)
            (reader->has_rows && !reader->has_rows(reader->context, row->id));
 }
 
+// Several nodes may have stored a local key, and only the newest of these events may be gone.
+static int find_key(struct row_reader *reader, struct row_lookup *lookup)
+{
+    assert(lookup->producer.length == KEY_HASH_LENGTH);
+    struct event_id stale[KEY_ROWS_IGNORED_MAX];
+    struct key_row key = {.name = lookup->name, .key = lookup->producer.data, .ignored = stale};
+    key.hash = key_row_hash(&reader->index->rows.keys, key.name, key.key);
+    do {
+        int result = key_table_find(reader, &key);
+        if (result != 0) {
+            return result == KEY_NOT_FOUND ? ROW_NONE : result;
+        }
+        if (!is_stale(reader, &key.row)) {
+            lookup->row = key.row;
+            return 0;
+        }
+        stale[key.ignored_count++] = key.row.id;
+    } while (key.row.id.actor < SERIES_ACTOR_MIN && key.ignored_count < KEY_ROWS_IGNORED_MAX);
+    return ROW_NONE;
+}
+
 static int find_producer(struct row_reader *reader, struct row_lookup *lookup)
 {
     if (lookup->producer_kind == PRODUCER_KEY) {
-        int result = find_key(reader, lookup);
-        return result == 0 && is_stale(reader, &lookup->row) ? ROW_NONE : result;
+        return find_key(reader, lookup);
     }
     struct row_key key;
     row_key_of_producer(&key, lookup->name, lookup->producer, (struct event_id){0});

@@ -50,6 +50,7 @@ struct tail_key {
     uint32_t name;
     uint32_t count;
     uint32_t next; // only the indexing thread uses it
+    uint16_t actor;
 };
 
 struct row_tail {
@@ -148,11 +149,11 @@ static uint32_t allocate_bytes(struct row_tail *tail, size_t bytes)
     return position;
 }
 
-static bool can_take(const struct row_tail *tail, struct bytes name, const struct row *row)
+static bool can_take(const struct row_tail *tail, struct bytes name)
 {
     uint32_t words =
         words_for(sizeof(struct tail_name) + name.length) + words_for(sizeof(struct tail_key));
-    return row->id.actor == tail->actor && tail->words_count + words <= tail->words_max;
+    return tail->words_count + words <= tail->words_max;
 }
 
 struct probe {
@@ -256,7 +257,7 @@ static uint32_t jump_after(const struct row_tail *tail, uint32_t previous)
 
 int row_tail_add_run(struct row_tail *tail, struct bytes text, const struct row *run)
 {
-    if (!can_take(tail, text, run)) {
+    if (run->id.actor != tail->actor || !can_take(tail, text)) {
         return ROW_TAIL_REFUSED;
     }
     struct tail_name *name = entry_at(tail, find_or_add_name(tail, text));
@@ -375,7 +376,7 @@ int row_tail_each_block(const struct row_tail *tail, row_block_visit *visit, voi
 
 int row_tail_add_key(struct row_tail *tail, const struct key_row *added)
 {
-    if (!can_take(tail, added->name, &added->row)) {
+    if (!can_take(tail, added->name)) {
         return ROW_TAIL_REFUSED;
     }
     uint32_t name = find_or_add_name(tail, added->name);
@@ -386,6 +387,7 @@ int row_tail_add_key(struct row_tail *tail, const struct key_row *added)
                              .number = added->row.number,
                              .time_ms = added->row.time_ms,
                              .name = name,
+                             .actor = added->row.id.actor,
                              .count = added->row.count};
     memcpy(key->key, added->key, KEY_HASH_LENGTH);
     struct tail_key *before = entry_or_null(tail, tail->last_key);
@@ -398,9 +400,9 @@ int row_tail_add_key(struct row_tail *tail, const struct key_row *added)
     return 0;
 }
 
-static struct row row_of_key(const struct row_tail *tail, const struct tail_key *key)
+static struct row row_of_key(const struct tail_key *key)
 {
-    return (struct row){.id = {.counter = key->counter, .actor = tail->actor},
+    return (struct row){.id = {.counter = key->counter, .actor = key->actor},
                         .number = key->number,
                         .time_ms = key->time_ms,
                         .count = key->count};
@@ -415,7 +417,7 @@ bool row_tail_next_key(const struct row_tail *tail, uint32_t *position, struct k
         *key_out = (struct key_row){.name = name_at(tail, key->name),
                                     .key = key->key,
                                     .hash = key->hash,
-                                    .row = row_of_key(tail, key)};
+                                    .row = row_of_key(key)};
     }
     return key != NULL;
 }
@@ -426,15 +428,18 @@ void row_tail_prefetch_key(const struct row_tail *tail, uint64_t hash)
 }
 
 // A key that was added again lies further along the probe.
-bool row_tail_find_key(const struct row_tail *tail, struct key_row *wanted, uint64_t counter_max)
+bool row_tail_find_key(const struct row_tail *tail, struct key_row *wanted,
+                       const struct row_reader *reader)
 {
     struct probe probe = probe_begin(tail, wanted->hash, true);
     bool is_found = false;
     const struct tail_key *key;
     while ((key = entry_or_null(tail, probe_next(tail, &probe))) != NULL) {
-        if (key->counter <= counter_max && memcmp(key->key, wanted->key, KEY_HASH_LENGTH) == 0 &&
-            bytes_equal(name_at(tail, key->name), wanted->name)) {
-            wanted->row = row_of_key(tail, key);
+        const struct row row = row_of_key(key);
+        if (memcmp(key->key, wanted->key, KEY_HASH_LENGTH) == 0 &&
+            bytes_equal(name_at(tail, key->name), wanted->name) &&
+            key_row_accepts(wanted, reader, &row)) {
+            wanted->row = row;
             is_found = true;
         }
     }

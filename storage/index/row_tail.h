@@ -1,5 +1,5 @@
 // The newest runs and keys, which are gathered in memory and then written together. One thread
-// adds, and any thread reads without a lock. All rows of a tail have one actor.
+// adds, and any thread reads without a lock. All runs of a tail have one actor.
 #pragma once
 
 #include "storage/index/key_table.h"
@@ -10,7 +10,7 @@ struct row_tail;
 // The tail cannot take the row: it is full, or the row does not follow the others.
 enum { ROW_TAIL_REFUSED = 1 };
 
-// An empty tail takes any row of its actor. NULL: no memory.
+// An empty tail takes any key, and any run of its actor. NULL: no memory.
 struct row_tail *row_tail_new(size_t bytes_max, uint16_t actor, uint64_t seed);
 struct row_tail *row_tail_ref(struct row_tail *tail); // NULL is fine
 void row_tail_unref(struct row_tail *tail);           // NULL is fine
@@ -49,5 +49,6 @@ struct run_pair row_tail_find_runs(const struct row_tail *tail, struct bytes nam
 
 void row_tail_prefetch_key(const struct row_tail *tail, uint64_t hash);
 
-// Sets key->row to the newest row of the key up to `counter_max`, if there is one.
-bool row_tail_find_key(const struct row_tail *tail, struct key_row *key, uint64_t counter_max);
+// Sets key->row to the newest row of the key that key_row_accepts, if there is one.
+bool row_tail_find_key(const struct row_tail *tail, struct key_row *key,
+                       const struct row_reader *reader);

@@ -39,6 +39,12 @@ void index_report_names(struct index *index, struct numbered_names *names)
     index->rows.names = names;
 }
 
+void index_report_doubled_keys(struct index *index, index_key_doubled *on_doubled, void *context)
+{
+    index->rows.on_doubled = on_doubled;
+    index->rows.context = context;
+}
+
 int index_list_numbered(struct index *index, struct buffer *next, size_t count_max)
 {
     assert(index->rows.names);
@@ -158,15 +164,31 @@ static int gather_key(struct index *index, const struct key_row *added)
 
 // --- The rows of a chunk -----------------------------------------------------------------------
 
-static void note_chunk(struct index_rows *rows, const struct chunk_header *header)
+// A log loses the chunks that have arrived last, whatever their ids.
+static void note_chunk(struct index *index, const struct chunk_header *header)
 {
+    struct index_rows *rows = &index->rows;
     struct event_id last = {.counter = chunk_last(header), .actor = header->actor};
-    if (event_id_compare(last, rows->newest) > 0) {
+    if (event_id_compare(last, rows->newest) > 0 ||
+        (last.actor != rows->newest.actor && !version_vector_covers(&index->added.vector, last))) {
         rows->newest = last;
         rows->is_newest_noted = false;
         atomic_store(&rows->has_any, true);
     }
     rows->has_new = true;
+}
+
+// The reader sees the chunks before this one, also those whose rows are not shown yet.
+static int report_doubled_key(struct index *index, struct key_row key)
+{
+    const struct event_id id = key.row.id;
+    const struct row_reader reader = {
+        .index = index, .tail = index->rows.tail, .watermark.vector = index->added.vector};
+    int result = index->rows.on_doubled ? key_table_find(&reader, &key) : KEY_NOT_FOUND;
+    if (result == 0 && key.row.id.actor != id.actor) {
+        index->rows.on_doubled(index->rows.context, key.row.id, id);
+    }
+    return result < 0 ? result : 0;
 }
 
 static int add_request(struct index *index, struct bytes name, const struct event_origin *origin,
@@ -178,7 +200,8 @@ static int add_request(struct index *index, struct bytes name, const struct even
         struct key_row key = {.name = name, .key = origin->producer.data, .row = row};
         key.hash = key_row_hash(&index->rows.keys, name, key.key);
         index->rows.keys.loads_due++;
-        return gather_key(index, &key);
+        int err = row.id.actor < SERIES_ACTOR_MIN ? report_doubled_key(index, key) : 0;
+        return err ? err : gather_key(index, &key);
     }
     int err = note_newest(index);
     if (err) {
@@ -202,7 +225,7 @@ static int run_end(struct index *index, const struct chunk_header *header, struc
     if (run->last.count == 0) {
         return 0;
     }
-    note_chunk(&index->rows, header);
+    note_chunk(index, header);
     int err = gather_key(index, &(struct key_row){.name = run->name, .row = run->last});
     run->last.count = 0;
     return err;
@@ -228,7 +251,7 @@ static int add_event(struct index *index, const struct chunk_header *header, str
     if (!event_origin_of(event, &origin)) {
         return 0;
     }
-    note_chunk(&index->rows, header);
+    note_chunk(index, header);
     return add_request(index, event->name, &origin, row);
 }
 
@@ -242,7 +265,7 @@ static int add_system_event(struct index *index, const struct chunk_header *head
     if (!is_note && target.length == 0) {
         return 0;
     }
-    note_chunk(&index->rows, header);
+    note_chunk(index, header);
     index->added.timer_records++;
     int err = note_newest(index);
     if (err || is_note) {
@@ -259,11 +282,12 @@ static int add_system_event(struct index *index, const struct chunk_header *head
     return err;
 }
 
-int index_rows_add(struct index *index, const struct chunk_header *header, struct bytes body)
+int index_rows_add(struct index *index, const struct chunk_header *header, struct bytes body,
+                   bool may_have_local_keys)
 {
-    bool may_have_rows = header->actor >= SERIES_ACTOR_MIN;
-    index->rows.is_inside_slot = may_have_rows && header->open > 0;
-    if (!may_have_rows) {
+    bool is_series = header->actor >= SERIES_ACTOR_MIN;
+    index->rows.is_inside_slot = is_series && header->open > 0;
+    if (!is_series && (!may_have_local_keys || (header->flags & CHUNK_HAS_SYSTEM))) {
         return 0;
     }
     struct number_run run = {0};

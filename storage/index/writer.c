@@ -21,6 +21,7 @@ struct chunk_names {
     struct bytes names[CHUNK_EVENTS_MAX];
     struct hash128 hashes[CHUNK_EVENTS_MAX];
     uint32_t bytes[CHUNK_EVENTS_MAX];
+    bool may_have_local_keys;
     uint64_t repeated; // bit i: the name of i - 1
     struct shared_name shared[CHUNK_EVENTS_MAX];
 };
@@ -32,9 +33,11 @@ static void parse_chunk(const struct index *index, const struct chunk_header *he
     const uint16_t count = header->count;
     names->repeated = 0;
     names->count = 0;
+    names->may_have_local_keys = false;
     for (uint8_t place = 0; place < count; place++) {
         struct event event;
         event_next_trusted(&body, &event);
+        names->may_have_local_keys |= event_may_have_local_key(&event);
         if (gone >> place & 1) {
             continue;
         }
@@ -114,7 +117,7 @@ static int append_chunk(struct index *index, const struct chunk_header *header, 
         report_names(index->rows.names, header, body, &names);
     }
     err = append_events(index, &names);
-    err = err ? err : index_rows_add(index, header, body);
+    err = err ? err : index_rows_add(index, header, body, names.may_have_local_keys);
     err = err ? err : version_vector_raise(&added->vector, header->actor, chunk_last(header));
     if (err || names.count == 0) {
         return err;

@@ -28,14 +28,6 @@ enum {
     INDEXER_WAITS = 3,   // the log cannot be read there: tried again
 };
 
-static uint64_t published_ordinal(struct store *store)
-{
-    pthread_mutex_lock(&store->published.lock);
-    uint64_t ordinal = store->published.ordinal;
-    pthread_mutex_unlock(&store->published.lock);
-    return ordinal;
-}
-
 // --- What the index passes over ------------------------------------------------------------------
 
 enum { NOTE_ENTRY_LENGTH = 18 };
@@ -426,7 +418,7 @@ static int indexer_show_rows(struct store *store)
     if (index_rows_cover(store->index, added) && !index_has_new_rows(store->index)) {
         return 0;
     }
-    if (index_is_inside_slot(store->index) && added < published_ordinal(store)) {
+    if (index_is_inside_slot(store->index) && added < store_ordinal(store)) {
         return 0;
     }
     return index_show_rows(store->index);
@@ -474,7 +466,7 @@ static bool indexer_flush(struct store *store)
     indexer_count_system_names(store); // before the readers wake up
     // Events that were swept before their turn are never added, so the count alone could stay high.
     uint64_t behind = atomic_load(&store->index_behind);
-    bool has_all = index_ordinal(store->index) >= published_ordinal(store);
+    bool has_all = index_ordinal(store->index) >= store_ordinal(store);
     index_behind_lower(store, has_all ? behind : store->indexer->unflushed_events);
     store->indexer->unflushed_events = 0;
     atomic_store(&store->indexer->is_broken, false);
@@ -553,7 +545,7 @@ static bool indexer_step(struct store *store)
         return indexer_flush(store);
     }
     uint64_t next = index_added_ordinal(store->index) + 1;
-    uint64_t end = published_ordinal(store);
+    uint64_t end = store_ordinal(store);
     struct damaged_chunk mended;
     bool is_mended = damage_mended(&store->damage, &mended);
     bool is_reached = is_mended && index_has_reached(store->index, mended.actor, mended.last);

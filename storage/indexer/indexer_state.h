@@ -36,6 +36,7 @@ struct indexer {
     bool is_flush_due;             // something has waited long enough
     struct timespec flush_due;     // monotonic; tv_sec 0: nothing waits
     uint64_t unflushed_events;     // added since the last flush
+    _Atomic uint64_t keys_doubled; // see store_keys_doubled
     _Atomic uint64_t system_names; // the number of system namespaces in the index
 
     struct { // index_survey.c

@@ -12,7 +12,7 @@
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
-static int check_passed_chunks(struct store *store, struct reason *reason)
+static int check_passed_chunks(struct store *store, bool is_local, struct reason *reason)
 {
     struct buffer passed = {0};
     uint64_t changes;
@@ -20,7 +20,7 @@ static int check_passed_chunks(struct store *store, struct reason *reason)
     for (size_t at = 0; result == 0 && at < passed.length; at += sizeof(struct damaged_chunk)) {
         struct damaged_chunk chunk;
         memcpy(&chunk, passed.data + at, sizeof chunk);
-        if (chunk.actor >= SERIES_ACTOR_MIN) {
+        if ((chunk.actor < SERIES_ACTOR_MIN) == is_local) {
             result = reason_set(reason, ERR_CORRUPT,
                                 "versions and keys are unknown on this node until the damaged "
                                 "chunk %llu.%u is repaired: use another node, or restore the data "
@@ -45,7 +45,8 @@ static int check_coverage(struct store *store, const struct row_reader *reader, 
     uint64_t ordinal =
         read->kind == READ_ROWS ? read->rows.ordinal_min : read->namespaces.ordinal_min;
     if (rows_cover(store, reader, ordinal)) {
-        return check_passed_chunks(store, &read->reason);
+        return check_passed_chunks(store, read->kind == READ_ROWS && read->rows.is_local,
+                                   &read->reason);
     }
     return indexer_is_broken(store) ? read_fail_without_index(store, read) : READ_AGAIN;
 }
@@ -201,17 +202,28 @@ int read_step_rows(struct store *store, struct read *read)
     return result;
 }
 
-void store_probe_keys(struct store *store, uint64_t ordinal, struct key_probe *probes,
-                      uint32_t count)
+static void probe_keys(struct store *store, uint64_t ordinal, bool is_local,
+                       struct key_probe *probes, uint32_t count)
 {
     struct row_reader reader;
     if (!row_reader_open_for_probes(&reader, store->index)) {
         return;
     }
-    if (rows_cover(store, &reader, ordinal) && check_passed_chunks(store, NULL) == 0) {
+    if (rows_cover(store, &reader, ordinal) && check_passed_chunks(store, is_local, NULL) == 0) {
         row_reader_probe_keys(&reader, probes, count);
     }
     row_reader_close(&reader);
+}
+
+void store_probe_keys(struct store *store, uint64_t ordinal, struct key_probe *probes,
+                      uint32_t count)
+{
+    probe_keys(store, ordinal, false, probes, count);
+}
+
+void store_probe_local_key(struct store *store, uint64_t ordinal, struct key_probe *probe)
+{
+    probe_keys(store, ordinal, true, probe, 1);
 }
 
 static bool find_later_ids(struct row_reader *reader, struct bytes name, uint64_t number,
@@ -244,7 +256,7 @@ bool rows_find_later(struct store *store, struct bytes name, uint64_t number,
     struct row_reader reader;
     bool is_known = row_reader_open(&reader, store->index) == 0 &&
                     sealed_tails_find(store, &tails) == 0 && rows_cover(store, &reader, 0) &&
-                    check_passed_chunks(store, NULL) == 0 &&
+                    check_passed_chunks(store, false, NULL) == 0 &&
                     version_vector_get(&tails.firsts, later->actor) == 0;
     reader.hidden_from = &tails.firsts;
     is_known = is_known && find_later_ids(&reader, name, number, later);

@@ -202,13 +202,32 @@ static int judge_chunk(struct judge *judge, struct bytes body, uint64_t ordinal,
     return 0;
 }
 
+// Only a local key needs a stub in a plain chunk, and only while it is recent.
+static bool may_need_stubs(const struct judge *judge)
+{
+    const struct chunk_header *header = judge->header;
+    if (header->actor >= SERIES_ACTOR_MIN) {
+        return true;
+    }
+    return chunk_may_have_stubs(header) && !IS_PLANTED(PLANTED_LOCAL_KEY_WITHOUT_STUB) &&
+           (judge->is_recent || judge->now_ms < REQUEST_KEPT_MS ||
+            judge->now_ms - REQUEST_KEPT_MS < header->timestamp_ms);
+}
+
 int sweep_choose_stubs(struct store *store, const struct chunk_header *header, struct bytes chunk,
                        uint64_t ordinal, uint64_t gone, uint64_t *stubs_out)
 {
     struct sweep_edit *edit = &store->sweep->edit;
+    uint64_t first_recent = atomic_load(&store->sweep->first_recent);
+    struct judge judge = {.store = store,
+                          .edit = edit,
+                          .header = header,
+                          .is_recent = first_recent != 0 && ordinal >= first_recent,
+                          .now_ms = time_for_stubs(store->sweep),
+                          .revisit_ms = UINT64_MAX};
     struct bytes body;
     *stubs_out = 0;
-    if (header->actor < SERIES_ACTOR_MIN || (gone == header->gone && header->stubs == 0)) {
+    if (!may_need_stubs(&judge) || (gone == header->gone && header->stubs == 0)) {
         return 0;
     }
     int result = chunk_body(header, chunk, &edit->plain, &body);
@@ -219,13 +238,6 @@ int sweep_choose_stubs(struct store *store, const struct chunk_header *header, s
     if (*stubs_out == 0) {
         return 0;
     }
-    struct judge judge = {.store = store,
-                          .edit = edit,
-                          .header = header,
-                          .now_ms = time_for_stubs(store->sweep),
-                          .revisit_ms = UINT64_MAX};
-    uint64_t first_recent = atomic_load(&store->sweep->first_recent);
-    judge.is_recent = first_recent != 0 && ordinal >= first_recent;
     result = judge.now_ms == 0 ? SWEEP_AGAIN : judge_chunk(&judge, body, ordinal, stubs_out);
     if (result == SWEEP_AGAIN) {
         judge.revisit_ms = judge.now_ms + SWEEP_RETRY_MS;

@@ -129,7 +129,7 @@ static const char *date_of(struct http *http)
 }
 
 // A node without events may still give up its cluster for another, so clients must not learn it.
-static void write_cluster_header(const struct http *http, struct json_writer *to)
+static void write_identity_headers(const struct http *http, struct json_writer *to)
 {
     char text[UUID_TEXT_LENGTH + 1] = "none";
     struct uuid cluster;
@@ -137,6 +137,9 @@ static void write_cluster_header(const struct http *http, struct json_writer *to
         uuid_format(&cluster, text);
     }
     json_write(to, "Weir-Cluster: ");
+    json_write(to, text);
+    uuid_format(service_node(http->config.service), text);
+    json_write(to, "\r\nWeir-Node: ");
     json_write(to, text);
     json_write(to, "\r\n");
 }
@@ -161,7 +164,7 @@ static void out_head(struct http *http, unsigned status, const char *type, const
                       "HTTP/1.1 %u %s\r\nDate: %s\r\nX-Content-Type-Options: nosniff\r\n"
                       "Cache-Control: no-store\r\n",
                       status, status_text(status), date_of(http));
-    write_cluster_header(http, &to);
+    write_identity_headers(http, &to);
     if (type != NULL) {
         json_write(&to, "Content-Type: ");
         json_write(&to, type);
@@ -271,6 +274,8 @@ struct http_problem http_problem_of(enum wire_error code)
         [WIRE_NEEDS_UPGRADE] = 501,
         [WIRE_EXISTS] = 409,
         [WIRE_GONE] = 410,
+        [WIRE_OUT_OF_REACH] = 520,
+        [WIRE_UNSETTLED] = 520,
     };
     unsigned status = code < sizeof statuses / sizeof *statuses ? statuses[code] : 0;
     return (struct http_problem){.status = status != 0 ? status : 500,

@@ -12,6 +12,7 @@
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/sender_check.h"
 #include "server/frontend/http/settings.h"
+#include "server/frontend/http/tag_header.h"
 #include "server/session/access/access.h"
 #include "server/session/access/audit.h"
 #include "server/session/access/token_log.h"
@@ -442,12 +443,13 @@ static int judge_name(struct http *http, struct bytes name)
 
 // --- Conditions --------------------------------------------------------------------------------
 
-// If-Match, If-None-Match and so on, and the If of WebDAV. The cluster is checked already.
+// If-Match, If-None-Match and so on, and the If of WebDAV. The cluster and the node are checked
+// already.
 static bool is_condition(struct bytes name)
 {
     return http_name_is(name, "If") ||
            (name.length > 3 && http_name_is(bytes_of(name.data, 3), "If-") &&
-            !http_name_is(name, HTTP_IF_CLUSTER));
+            !http_name_is(name, HTTP_IF_CLUSTER) && !http_name_is(name, HTTP_IF_NODE));
 }
 
 // Whether the full answer to a GET satisfies the condition (RFC 9110, 13.1). Answers have neither
@@ -550,6 +552,9 @@ static int judge_request(struct http *http, struct http_request *request)
         return err;
     }
     err = check_client(http, request);
+    if (err == 0) {
+        err = http_node_check(http, &request->head);
+    }
     if (err != 0) {
         return err;
     }

@@ -7,6 +7,7 @@
 #include "proto/base/list.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cluster_header.h"
+#include "server/frontend/http/last_id_header.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/next_request.h"
 #include "server/frontend/http/parameter.h"
@@ -329,6 +330,11 @@ static int ask_route(struct http *http, struct http_request *request)
     }
     int err = http_sender_head_answer(http, request);
     if (err != 0) {
+        http_end_route(http);
+        return err;
+    }
+    if (http->route->reads_events && !request->has_passed_barrier &&
+        (err = http_last_id_await(http, request)) != 0) {
         http_end_route(http);
         return err;
     }

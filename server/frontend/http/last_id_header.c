@@ -27,8 +27,15 @@ int http_last_id_read(struct http *http, const struct http_head *head, struct la
         return 0;
     }
     return http_answer_problem(http, &HTTP_BAD_REQUEST,
-                               "nothing was stored: " HEADER_LAST_ID " must be ID@CLUSTER; copy it "
+                               "nothing was done: " HEADER_LAST_ID " must be ID@CLUSTER; copy it "
                                "from the answer to the previous write, or leave it out");
+}
+
+int http_last_id_await(struct http *http, const struct http_request *request)
+{
+    struct last_id last_id = {0};
+    int err = http_last_id_read(http, &request->head, &last_id);
+    return err != 0 ? err : session_await_last_id(http->session, &last_id, request->now);
 }
 
 void http_last_id_add(struct http *http, struct event_id first, uint32_t count)

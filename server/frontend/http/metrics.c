@@ -193,6 +193,12 @@ static void put_traffic(struct json_writer *to, const struct node_metrics *metri
                 "Produces that went on although this node lacked their client's last write.");
     put_counter(to, "weir_relayed_causes_skipped_total", metrics->relayed_skipped,
                 "Times that a produce went on without an event that this node may have relayed.");
+    put_counter(to, "weir_single_copies_total", metrics->single_copies,
+                "Produces that were acknowledged without the default second copy.");
+    put_counter(to, "weir_repeats_found_total", metrics->repeats_found,
+                "Plain produces that an earlier attempt or request had stored already.");
+    put_counter(to, "weir_local_keys_doubled_total", metrics->keys_doubled,
+                "Local keys that two nodes have stored, each before it had the other's event.");
     put_refusals(to, &metrics->refusals);
     put_family(to, &produces);
     put_histogram(to, produces.name, "kind=\"plain\"", &metrics->plain_produces);

@@ -7,7 +7,7 @@ struct http;
 
 enum note {
     NOTE_COUNT = 1 << 0,
-    NOTE_REPLICAS = 1 << 1,
+    NOTE_REPEATABLE = 1 << 1, // a plain produce with a tag or a local key
     NOTE_NO_SLASH = 1 << 2,
     NOTE_ORPHAN = 1 << 3,
     NOTE_LINES = 1 << 4,

@@ -31,7 +31,8 @@ static unsigned notes_of_names(const struct produce_options *options, const stru
 static unsigned notes_of(const struct produce_options *options, const struct http_body *body)
 {
     bool has_count = options->has_split || options->format != BODY_EVENT;
-    return (has_count ? NOTE_COUNT : 0u) | (options->replicas > 0 ? NOTE_REPLICAS : 0u) |
+    bool is_repeatable = options->is_local || options->tag.attempt.first != 0;
+    return (has_count ? NOTE_COUNT : 0u) | (is_repeatable ? NOTE_REPEATABLE : 0u) |
            (produce_options_set_timers(options) ? NOTE_TIMER : 0u) |
            (body->resembles == BODY_LINES ? NOTE_LINES : 0u) |
            (body->resembles == BODY_ARRAY ? NOTE_ARRAY : 0u) |
@@ -42,7 +43,7 @@ static struct request request_of(const struct http *http, const struct produce_o
                                  const struct http_body *body)
 {
     const struct http_conditions *conditions = http->kept;
-    if (conditions != NULL || produce_options_set_timers(options)) {
+    if (!options->is_local && (conditions != NULL || produce_options_set_timers(options))) {
         return (struct request){
             .kind = REQUEST_NUMBERED,
             .id = http->request_id,
@@ -61,6 +62,8 @@ static struct request request_of(const struct http *http, const struct produce_o
                     .last_id = options->last_id,
                     .events_count = body->count,
                     .events = buffer_bytes(&body->events),
+                    .tag = options->tag,
+                    .local_key = options->is_local ? conditions->asked.producer : (struct bytes){0},
                     .replicas = (uint32_t)options->replicas,
                     .replicas_timeout_ms = options->after.timeout_ms},
     };
@@ -150,10 +153,29 @@ static int check_right(struct http *http, const struct produce_options *options)
     return HTTP_ANSWERED;
 }
 
+static int check_local_key(struct http *http, const struct produce_options *options)
+{
+    const struct http_conditions *conditions = http->kept;
+    if (conditions == NULL || conditions->asked.producer_kind != PRODUCER_KEY ||
+        conditions->asked.producer.length == 0) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "local: it needs a key, in the header Idempotency-Key or in the "
+                                   "header that key-header names");
+    }
+    if (conditions->asked.expect != EXPECT_NO_NUMBER || produce_options_set_timers(options)) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "local: expect, delay and at need a majority, so leave it out");
+    }
+    return 0;
+}
+
 static int produce_body(struct http *http, const struct produce_options *options,
                         const struct http_request *asked)
 {
-    if (http->kept != NULL && options->replicas > 0) {
+    if (options->is_local && check_local_key(http, options) != 0) {
+        return HTTP_ANSWERED;
+    }
+    if (http->kept != NULL && options->replicas > 0 && !options->is_local) {
         http_conditions_answer_error(
             http, http->kept, WIRE_INVALID_ARGUMENT,
             bytes_of_text("nothing was stored: omit replicas, because a majority of the voters "
@@ -217,8 +239,6 @@ static void put_verdict(const struct produce_verdict *verdict, struct json_write
         json_write_format(to, ",\"number\":%" PRIu64 ",\"timestamp\":\"%s\"", verdict->number,
                           time);
     }
-    json_write_format(to, ",\"repeated\":%s",
-                      verdict->outcome == OUTCOME_REPEATED ? "true" : "false");
 }
 
 // `numbered` is NULL for a plain produce. The id is unknown only for the repeat of an old sequence.
@@ -226,13 +246,14 @@ static void answer_stored(struct http *http, const struct reply_produced *produc
                           const struct reply_numbered *numbered, struct bytes cursor)
 {
     const struct produce_verdict *verdict = numbered != NULL ? &numbered->verdict : NULL;
+    const bool is_repeat = verdict != NULL ? verdict->outcome == OUTCOME_REPEATED
+                                           : (produced->remarks & REMARK_REPEATED) != 0;
     const bool is_timer = verdict != NULL && (http->note & NOTE_TIMER);
     const struct step_result timer =
         is_timer ? step_result_at(numbered->results, 0) : (struct step_result){0};
     http_last_id_add(http, produced->first, produced->count);
     http_notes_warn_of_timers(http, timer.number);
     if (http->reply_wait != NULL) {
-        bool is_repeat = verdict != NULL && verdict->outcome == OUTCOME_REPEATED;
         http_reply_wait_begin(http, produced->first, is_repeat);
         return;
     }
@@ -259,11 +280,14 @@ static void answer_stored(struct http *http, const struct reply_produced *produc
     if (verdict != NULL) {
         put_verdict(verdict, &to);
     }
+    if (verdict != NULL || (http->note & NOTE_REPEATABLE)) {
+        json_write(&to, is_repeat ? ",\"repeated\":true" : ",\"repeated\":false");
+    }
     if (is_timer) {
         transaction_json_write_timer(&to, produced->first, timer.time_ms,
                                      timer.number & TIMER_REMARK_CANCELLED);
     }
-    if (http->note & NOTE_REPLICAS) {
+    if (verdict == NULL) {
         json_write_format(&to, ",\"nodes\":%u", produced->nodes_durable);
     }
     http_notes_write(http->note, produced->remarks, &to);

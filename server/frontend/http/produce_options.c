@@ -16,6 +16,7 @@
 #include "server/frontend/http/last_id_header.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/parameter.h"
+#include "server/frontend/http/tag_header.h"
 
 #define TYPE_LINES "application/x-ndjson"
 #define TYPE_PARTS "multipart/form-data"
@@ -310,6 +311,7 @@ static int read_parameters(struct http *http, struct produce_options *options,
     }
     int err = http_number_read(http, target, "replicas", 1, REPLICAS_MAX, &options->replicas);
     err = err != 0 ? err : http_strict_flag_read(http, target, "final", &options->is_final);
+    err = err != 0 ? err : http_strict_flag_read(http, target, "local", &options->is_local);
     err = err != 0 ? err : read_ttl(http, target, &options->ttl_ms);
     err = err != 0 ? err : read_timer(http, options, target);
     err = err != 0 ? err : http_after_read(http, target, &options->cursor, &options->after);
@@ -324,6 +326,7 @@ int produce_options_read(struct produce_options *options, struct http *http,
 {
     if (read_format(http, options, request) != 0 ||
         http_last_id_read(http, &request->head, &options->last_id) != 0 ||
+        http_tag_read(http, request, &options->tag) != 0 ||
         check_header_parameters(http, &request->target) != 0) {
         return HTTP_ANSWERED;
     }

@@ -34,6 +34,8 @@ struct produce_options {
     struct buffer cursor;
     struct request_after after;
     struct last_id last_id;
+    struct produce_tag tag;
+    bool is_local;                      // the key is
     const struct http_parameter *reply; // NULL if not given
 };
 

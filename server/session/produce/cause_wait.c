@@ -21,19 +21,6 @@ struct cause_wait {
     struct version_vector missing[CAUSE_SOURCES_COUNT];
 };
 
-// This node's own events are in the store, even if this loop has not seen them yet. The ids of a
-// restored cluster lie above those of its former cluster, so these need no wait either.
-static bool lacks_last_id(const struct service *service, const struct last_id *last_id)
-{
-    const struct event_id id = last_id->id;
-    if (id.actor == 0 || version_vector_covers(store_port_shown(service->port), id)) {
-        return false;
-    }
-    const struct identity *identity = node_identity(service->node);
-    return id.actor != identity->actor && id.counter <= COUNTER_MAX &&
-           uuid_equal(&last_id->cluster, &identity->cluster);
-}
-
 // An invented id must not take memory from the produces that never wait.
 static int add_last_id(struct queued_produce *queued, struct event_id id)
 {
@@ -51,7 +38,7 @@ int cause_wait_add(struct queued_produce *queued, const struct last_id *last_id,
 {
     assert(!queued->causes);
     struct service *service = queued->session->service;
-    bool is_last_id_missing = lacks_last_id(service, last_id);
+    bool is_last_id_missing = missing_causes_lack_last_id(service, last_id);
     if (!is_last_id_missing && !atomic_load(&service->node->causes.has_relayed)) {
         return 0;
     }

@@ -10,6 +10,7 @@
 
 #include "proto/base/code_probe.h"
 #include "proto/model/numbered.h"
+#include "proto/model/request.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "storage/causal/relayed_events.h"
@@ -154,18 +155,25 @@ static bool gap_includes(const struct cause_gap *gap, struct event_id id, uint64
            (id.counter >= gap->awaited.counter || head <= gap->head);
 }
 
+static struct instant join_gap_of(const struct service *service,
+                                  struct cause_gap gaps[CAUSE_GAPS_MAX], struct event_id id,
+                                  struct instant until)
+{
+    uint64_t head = version_vector_get(store_port_shown(service->port), id.actor);
+    struct cause_gap *gap = find_gap(gaps, id.actor);
+    if (!gap_includes(gap, id, head)) {
+        *gap = (struct cause_gap){.awaited = id, .head = head, .until = until};
+    }
+    return instant_earlier(gap->until, until);
+}
+
 static struct instant join_gap(struct service *service, enum cause_source source,
                                struct event_id id, struct instant arrived)
 {
     struct duration timeout = node_timeout(
         service->node, source == CAUSE_LAST_ID ? LAST_ID_WAIT_MS : CLUSTER_TIMEOUT_MS_DEFAULT);
-    struct instant until = instant_add(arrived, timeout);
-    uint64_t head = version_vector_get(store_port_shown(service->port), id.actor);
-    struct cause_gap *gap = find_gap(service->node->causes.gaps[source], id.actor);
-    if (!gap_includes(gap, id, head)) {
-        *gap = (struct cause_gap){.awaited = id, .head = head, .until = until};
-    }
-    return instant_earlier(gap->until, until);
+    return join_gap_of(service, service->node->causes.gaps[source], id,
+                       instant_add(arrived, timeout));
 }
 
 // A node with a full disk fetches nothing, so the wait for a relayed event begins anew when the
@@ -329,6 +337,33 @@ struct instant missing_causes_await(struct service *service, enum cause_source s
         skip(service, source, id);
     }
     pthread_mutex_unlock(&node->causes.lock);
+    return until;
+}
+
+// This node's own events are in the store, even if this loop has not seen them yet. The ids of a
+// restored cluster lie above those of its former cluster, so these need no wait either.
+bool missing_causes_lack_last_id(const struct service *service, const struct last_id *last_id)
+{
+    const struct event_id id = last_id->id;
+    if (id.actor == 0 || version_vector_covers(store_port_shown(service->port), id)) {
+        return false;
+    }
+    const struct identity *identity = node_identity(service->node);
+    return id.actor != identity->actor && id.counter <= COUNTER_MAX &&
+           uuid_equal(&last_id->cluster, &identity->cluster);
+}
+
+// While the node hears from everybody, no member is absent, and an invented id must not end the
+// waits of other readers.
+struct instant missing_causes_await_read(struct service *service, struct event_id id)
+{
+    struct missing_causes *causes = &service->node->causes;
+    struct instant until = service_timeout_at(service, LAST_ID_WAIT_MS);
+    if (!service->is_in_touch) {
+        pthread_mutex_lock(&causes->lock);
+        until = join_gap_of(service, causes->read_gaps, id, until);
+        pthread_mutex_unlock(&causes->lock);
+    }
     return until;
 }
 

@@ -7,6 +7,7 @@
 #include "proto/base/instant.h"
 #include "proto/model/version_vector.h"
 
+struct last_id;
 struct service;
 struct store;
 
@@ -44,6 +45,7 @@ struct missing_causes {
     struct version_vector reported;
     struct version_vector overtaken; // relayed events for which a produce has stopped waiting
     struct cause_gap gaps[CAUSE_SOURCES_COUNT][CAUSE_GAPS_MAX];
+    struct cause_gap read_gaps[CAUSE_GAPS_MAX];
     uint64_t allowance;
     struct instant allowance_at;
     uint64_t space_changes;  // the store's count, as last seen
@@ -83,6 +85,12 @@ bool missing_causes_are_held_back(struct service *service);
 // INSTANT_NEVER: a full disk has kept a relayed event away, so the produce must be refused.
 struct instant missing_causes_await(struct service *service, enum cause_source source,
                                     struct event_id id, struct instant arrived);
+
+// Whether a request with this last id has an event to wait for.
+bool missing_causes_lack_last_id(const struct service *service, const struct last_id *last_id);
+
+// Returns until when a read waits for its client's missing last id. It never raises the clock.
+struct instant missing_causes_await_read(struct service *service, struct event_id id);
 
 // Skips a client's last id in the same way, without any wait.
 void missing_causes_skip_last_id(struct service *service, struct event_id id);

@@ -312,6 +312,88 @@ enum wire_error produce_check_numbered(struct service *service, const struct pro
     return check_numbered_events(input, &draft_out->name, reason);
 }
 
+static struct event last_event_of(const struct service *service, const struct produce_input *input,
+                                  const struct produce_draft *draft)
+{
+    size_t length = service->runs[draft->runs_count - 1].length;
+    struct bytes rest = bytes_of(input->events.data + input->events.length - length, length);
+    struct event event;
+    do {
+        event_next_trusted(&rest, &event);
+    } while (rest.length > 0);
+    return event;
+}
+
+// Gives the last event a new length, and a run of its own if its run gets too long.
+static void resize_last_event(struct service *service, struct produce_draft *draft,
+                              uint32_t old_length, uint32_t new_length)
+{
+    struct append_run *run = &service->runs[draft->runs_count - 1];
+    run->length -= old_length;
+    if (run->count > 1 && run->length + new_length > CHUNK_BODY_BYTES_CLOSE) {
+        assert(draft->runs_count < RUNS_MAX);
+        run->count--;
+        run = &service->runs[draft->runs_count++];
+        *run = (struct append_run){.count = 1};
+    }
+    run->length += new_length;
+}
+
+enum wire_error produce_check_local(struct service *service, const struct produce_input *input,
+                                    struct bytes key, struct buffer *out,
+                                    struct produce_draft *draft_out, struct reason *reason)
+{
+    const struct produce_conditions conditions = {.producer_kind = PRODUCER_KEY, .producer = key};
+    enum wire_error error = produce_check_numbered(service, input, &conditions, draft_out, reason);
+    if (error) {
+        return error;
+    }
+    if (!node_has_local_keys(service->node)) {
+        reason_set(reason, 0,
+                   "nothing was stored: local keys need format %d. Once all members run this "
+                   "version: weir cluster upgrade",
+                   FORMAT_LOCAL_KEYS);
+        return WIRE_NEEDS_UPGRADE;
+    }
+    local_key_hash(key, draft_out->key_hash);
+    const struct event last = last_event_of(service, input, draft_out);
+    const struct event_origin origin = {.kind = PRODUCER_KEY,
+                                        .producer = bytes_of(draft_out->key_hash, KEY_HASH_LENGTH),
+                                        .count = input->count};
+    size_t before = input->events.length - last.encoded.length;
+    if (buffer_append(out, bytes_of(input->events.data, before)) ||
+        event_append_numbered(out, &last, NULL, &origin)) {
+        reason_set(reason, 0, "out of memory: nothing was stored");
+        return WIRE_BUSY;
+    }
+    resize_last_event(service, draft_out, (uint32_t)last.encoded.length,
+                      (uint32_t)(out->length - before));
+    return 0;
+}
+
+static uint64_t add_to_digest(uint64_t digest, const struct event *event)
+{
+    enum { SAMPLE_BYTES = 4096 };
+    const struct bytes data = event->data;
+    digest = hash64_keyed(event->name, digest + data.length);
+    return hash64_keyed(
+        bytes_of(data.data, data.length < SAMPLE_BYTES ? data.length : SAMPLE_BYTES), digest);
+}
+
+uint64_t produce_digest(const struct service *service, const struct produce_input *input,
+                        const struct produce_draft *draft)
+{
+    struct bytes rest = input->events;
+    struct event event;
+    event_next_trusted(&rest, &event);
+    uint64_t digest = add_to_digest(input->count, &event);
+    if (input->count > 1) {
+        event = last_event_of(service, input, draft);
+        digest = add_to_digest(digest, &event);
+    }
+    return digest;
+}
+
 bool produce_lacks_parent(const struct service *service, struct bytes events)
 {
     struct event event;

@@ -10,16 +10,17 @@ struct service;
 
 // The findings of a validation.
 struct produce_draft {
-    uint32_t runs_count;  // in service->runs
-    bool has_parents;     // some that are not here; in service->parents
-    bool has_orphans;     // parents that cannot be awaited
-    bool has_ttl;         // some events have a time to live
-    bool may_be_mixed;    // some namespaces may have numbered events
-    bool is_system;       // the event is an import record
-    struct bytes name;    // of a numbered produce or a transaction: of its first event, if any
-    uint32_t steps_count; // with steps that are not parts, `name` is empty
-    bool has_bad_part;    // a transaction is refused because of one part,
-    uint32_t bad_part;    // which has this index
+    uint32_t runs_count; // in service->runs
+    bool has_parents;    // some that are not here; in service->parents
+    bool has_orphans;    // parents that cannot be awaited
+    bool has_ttl;        // some events have a time to live
+    bool may_be_mixed;   // some namespaces may have numbered events
+    bool is_system;      // the event is an import record
+    struct bytes name;   // of a numbered produce or a transaction: of its first event, if any
+    uint8_t key_hash[KEY_HASH_LENGTH]; // of a local key
+    uint32_t steps_count;              // with steps that are not parts, `name` is empty
+    bool has_bad_part;                 // a transaction is refused because of one part,
+    uint32_t bad_part;                 // which has this index
 };
 
 struct produce_input {
@@ -41,6 +42,18 @@ enum wire_error produce_check_numbered(struct service *service, const struct pro
                                        const struct produce_conditions *conditions,
                                        struct produce_draft *draft_out,
                                        struct reason *reason) MUST_CHECK;
+
+// The same for a plain produce with a local key. Appends the events to `out`, with the key in the
+// last of them, and cuts those into runs.
+enum wire_error produce_check_local(struct service *service, const struct produce_input *input,
+                                    struct bytes key, struct buffer *out,
+                                    struct produce_draft *draft_out,
+                                    struct reason *reason) MUST_CHECK;
+
+// Returns a hash of the checked events, which tells a repeat from another produce under the same
+// tag. It samples them, and leaves out their attributes, because proxies change tracing headers.
+uint64_t produce_digest(const struct service *service, const struct produce_input *input,
+                        const struct produce_draft *draft);
 
 // Whether this node lacks the parent of any event. The events need not be valid.
 bool produce_lacks_parent(const struct service *service, struct bytes events);

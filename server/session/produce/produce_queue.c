@@ -8,8 +8,10 @@
 #include <stdlib.h>
 
 #include "proto/base/code_probe.h"
+#include "proto/base/planted.h"
 #include "server/session/node.h"
 #include "server/session/produce/cause_wait.h"
+#include "server/session/produce/earlier_copy.h"
 #include "server/session/produce/numbered_request.h"
 #include "server/session/produce/produce_check.h"
 #include "server/session/produce/produce_room.h"
@@ -50,6 +52,9 @@ void produce_discharge(struct queued_produce *queued)
     if (queued->needs_replicas) {
         atomic_fetch_sub(&session->service->node->view.replica_produces, 1);
     }
+    if (queued->is_in_window) {
+        atomic_fetch_sub(&session->service->node->view.copies.waiting_bytes, queued->memory_bytes);
+    }
     session_relieve(session);
 }
 
@@ -59,6 +64,7 @@ static void produce_discard(struct queued_produce *queued)
     list_remove(&queued->link);
     wait_free(queued->wait);
     cause_wait_remove(queued);
+    earlier_copy_end(queued);
     produce_discharge(queued);
     if (queued->append) {
         free(queued);
@@ -88,6 +94,12 @@ void produces_refuse_next(struct session *session)
     }
 }
 
+void produces_refuse_rest(struct session *session)
+{
+    session->has_unsettled =
+        !session->is_unpipelined && !IS_PLANTED(PLANTED_TAG_LEAVES_PIPELINE_OPEN);
+}
+
 void produces_break_pipeline(struct session *session)
 {
     session->has_numbered_failed = !session->is_unpipelined;
@@ -111,10 +123,8 @@ bool produce_is_allowed(struct session *session, uint64_t id)
         produces_refuse_next(session);
         return false;
     }
-    if (!instant_reached(session->refuses_until, session->service->now)) {
-        session_refuse_produce(session, id, WIRE_NOT_MEMBER,
-                               "nothing was stored: an earlier produce on this connection was just "
-                               "refused; send them all again, in order");
+    if (session->has_unsettled || !instant_reached(session->refuses_until, session->service->now)) {
+        session_refuse_produce(session, id, WIRE_NOT_MEMBER, TEXT_EARLIER_REFUSED);
         return false;
     }
     return true;
@@ -170,9 +180,14 @@ static void launch_produce(struct queued_produce *queued)
     struct session *session = queued->session;
     struct service *service = session->service;
     session_launched(session);
+    if (queued->wants_second_copy) {
+        queued->is_in_window = true;
+        atomic_fetch_add(&service->node->view.copies.waiting_bytes, queued->memory_bytes);
+    }
     if (queued->append) {
         session->plain_launched++;
         service->in_flight++;
+        queued->append->uptime_ms = service_uptime_ms(service);
         store_append(service->port, queued->append);
     } else {
         session->numbered_launched++;
@@ -271,39 +286,102 @@ static int await_causes(struct queued_produce *queued)
     return result;
 }
 
+// The outcome of a step of the queue's first produce.
+enum passage { PASSAGE_OPEN, PASSAGE_WAITING, PASSAGE_REFUSED };
+
+// A produce that another member has stored needs no cursor. But the client's later produces must
+// come after its events, like those after a last id.
+static enum passage await_members(struct queued_produce *queued)
+{
+    if (earlier_copy_await_members(queued) == EARLIER_COPY_WAITING) {
+        return PASSAGE_WAITING;
+    }
+    const struct append *append = queued->append;
+    if (append->kind != APPEND_FOUND) {
+        return PASSAGE_OPEN;
+    }
+    const struct node *node = queued->session->service->node;
+    const struct last_id found = {node_identity(node)->cluster,
+                                  {append->first + append->events - 1, append->actor}};
+    store_clock_raise(node->store, found.id.counter);
+    earlier_copy_end(queued);
+    wait_free(queued->wait);
+    queued->wait = NULL;
+    cause_wait_remove(queued);
+    if (cause_wait_add(queued, &found, causes_resolved)) {
+        cause_wait_remove(queued);
+    }
+    return PASSAGE_OPEN;
+}
+
+static enum passage await_events(struct queued_produce *queued)
+{
+    const struct service *service = queued->session->service;
+    struct waiter *waiter = &queued->wait->waiter;
+    bool is_covered = waiter_is_covered(waiter);
+    bool is_late = instant_reached(waiter->deadline, service->now);
+    if (!is_covered && !is_late && !service->is_shutting_down) {
+        if (waiter_is_waiting(waiter) || waiter_begin(waiter) == 0) {
+            return PASSAGE_WAITING;
+        }
+        produce_refuse(queued, WIRE_BUSY, "out of memory: nothing was stored");
+        return PASSAGE_REFUSED;
+    }
+    waiter_stop(waiter);
+    int result = is_covered ? 0 : is_late ? ERR_TIMEOUT : ERR_CLOSED;
+    return wait_is_settled(queued, result) ? PASSAGE_OPEN : PASSAGE_REFUSED;
+}
+
+static enum passage settle_earlier_copy(struct queued_produce *queued)
+{
+    enum wire_error error;
+    struct reason reason;
+    enum earlier_copy_outcome outcome = earlier_copy_settle(queued, &error, &reason);
+    if (outcome != EARLIER_COPY_REFUSED) {
+        return outcome == EARLIER_COPY_DONE ? PASSAGE_OPEN : PASSAGE_WAITING;
+    }
+    if (error == WIRE_OUT_OF_REACH || error == WIRE_UNSETTLED) {
+        produces_refuse_rest(queued->session);
+    } else {
+        produces_refuse_next(queued->session);
+    }
+    produce_refuse(queued, error, reason.text);
+    return PASSAGE_REFUSED;
+}
+
+static enum passage pass_first(struct queued_produce *queued)
+{
+    bool is_stopped = !queued->append && queued->session->has_numbered_failed;
+    enum passage passage = queued->earlier_copy ? await_members(queued) : PASSAGE_OPEN;
+    if (passage == PASSAGE_OPEN && queued->wait && !is_stopped) {
+        passage = await_events(queued);
+    }
+    if (passage != PASSAGE_OPEN) {
+        return passage;
+    }
+    int outcome = queued->causes && !is_stopped ? await_causes(queued) : 0;
+    if (outcome < 0) {
+        return PASSAGE_REFUSED;
+    }
+    if (outcome == CAUSE_WAITING || waits_for_other_kind(queued)) {
+        return PASSAGE_WAITING;
+    }
+    return queued->earlier_copy ? settle_earlier_copy(queued) : PASSAGE_OPEN;
+}
+
 // The first produce that must wait for events becomes a waiter.
 void produces_advance(struct session *session)
 {
-    const struct service *service = session->service;
     struct list_node *link;
     while ((link = list_first(&session->produces)) != NULL) {
         struct queued_produce *queued = container_of(link, struct queued_produce, link);
-        bool is_stopped = !queued->append && session->has_numbered_failed;
-        if (queued->wait && !is_stopped) {
-            struct waiter *waiter = &queued->wait->waiter;
-            bool is_covered = waiter_is_covered(waiter);
-            bool is_late = instant_reached(waiter->deadline, service->now);
-            if (!is_covered && !is_late && !service->is_shutting_down) {
-                if (waiter_is_waiting(waiter) || waiter_begin(waiter) == 0) {
-                    return;
-                }
-                produce_refuse(queued, WIRE_BUSY, "out of memory: nothing was stored");
-                continue;
-            }
-            waiter_stop(waiter);
-            int result = is_covered ? 0 : is_late ? ERR_TIMEOUT : ERR_CLOSED;
-            if (!wait_is_settled(queued, result)) {
-                continue;
-            }
-        }
-        int outcome = queued->causes && !is_stopped ? await_causes(queued) : 0;
-        if (outcome < 0) {
-            continue;
-        }
-        if (outcome == CAUSE_WAITING || waits_for_other_kind(queued)) {
+        enum passage passage = pass_first(queued);
+        if (passage == PASSAGE_WAITING) {
             return;
         }
-        launch_late(queued);
+        if (passage == PASSAGE_OPEN) {
+            launch_late(queued);
+        }
     }
 }
 
@@ -354,8 +432,8 @@ void produce_enqueue(struct queued_produce *queued, const struct request_after *
         return;
     }
     bool awaits_events = after->cursor.length > 0 || draft->has_parents;
-    if (!err && !awaits_events && !queued->causes && list_is_empty(&session->produces) &&
-        !waits_for_other_kind(queued)) {
+    if (!err && !awaits_events && !queued->causes && !queued->earlier_copy &&
+        list_is_empty(&session->produces) && !waits_for_other_kind(queued)) {
         launch_produce(queued);
         return;
     }
@@ -438,7 +516,25 @@ bool produce_may_wait(const struct session *session, const struct request *reque
 {
     return request->kind == REQUEST_NUMBERED || request->produce.after.cursor.length > 0 ||
            request->produce.replicas > 1 || !list_is_empty(&session->produces) ||
-           session->numbered_launched > 0;
+           session->numbered_launched > 0 || earlier_copy_is_possible(session, &request->produce);
+}
+
+bool produce_wants_second_copy(const struct service *service, const struct request *request)
+{
+    return request->kind == REQUEST_PRODUCE && request->produce.replicas == 0 &&
+           !service->node->has_one_replica &&
+           atomic_load_explicit(&service->node->view.members, memory_order_relaxed) > 1;
+}
+
+// The node bounds the queue of a burst, so that no produce waits long for its second copy. The
+// session is asked again when its own produces are answered.
+static bool fills_window(const struct session *session, const struct request *request,
+                         size_t length)
+{
+    const struct second_copies *copies = &session->service->node->view.copies;
+    return session->append_bytes > 0 && produce_wants_second_copy(session->service, request) &&
+           step_period_is_good(atomic_load(&copies->step_period)) &&
+           atomic_load(&copies->waiting_bytes) + length > atomic_load(&copies->window_bytes);
 }
 
 bool produce_must_wait(struct session *session, const struct request *request)
@@ -450,7 +546,8 @@ bool produce_must_wait(struct session *session, const struct request *request)
     if (session->append_bytes > 0 && session->append_bytes + length > SESSION_APPEND_BYTES_MAX) {
         return true;
     }
-    if (request->kind == REQUEST_NUMBERED && has_its_share(session)) {
+    if (request->kind == REQUEST_NUMBERED ? has_its_share(session)
+                                          : fills_window(session, request, length)) {
         return true;
     }
     // Parents are looked for in advance only when there is no room to wait for them.

@@ -8,7 +8,13 @@
 
 struct append;
 struct produce_draft;
+struct service;
 struct session;
+
+#define TEXT_EARLIER_REFUSED                                                                       \
+    "nothing was stored: an earlier produce on this connection was just refused; send them all "   \
+    "again, in order"
+#define TEXT_REPEAT_UNSETTLED "an earlier attempt may or may not have stored these events: "
 
 // The common part of both kinds of produce. It is the first member of their allocation, which the
 // queue frees if the produce is never launched.
@@ -17,14 +23,17 @@ struct queued_produce {
     struct session *session;
     struct produce_wait *wait;
     struct cause_wait *causes;
-    struct append *append; // of a plain produce; NULL: it is for the leader
+    struct earlier_copy *earlier_copy; // NULL: the commit alone can tell
+    struct append *append;             // of a plain produce; NULL: it is for the leader
     uint64_t id;
     struct instant arrived;
     struct duration causes_waited; // counts towards the timeout of a numbered produce
     size_t memory_bytes;           // charged to its session and to the node
     uint32_t remarks;
-    bool may_wait;       // selects the budget in node->append_bytes
-    bool needs_replicas; // counts in view.replica_produces
+    bool may_wait;          // selects the budget in node->append_bytes
+    bool needs_replicas;    // counts in view.replica_produces
+    bool wants_second_copy; // by default, and not because the client has named its replicas
+    bool is_in_window;      // counts in view.copies.waiting_bytes
 };
 
 // Whether a PRODUCE or NUMBERED cannot be taken now: too much of this session is not stored yet, or
@@ -33,6 +42,9 @@ bool produce_must_wait(struct session *session, const struct request *request);
 
 // Whether the produce counts as one that may wait, even if all its parents are here.
 bool produce_may_wait(const struct session *session, const struct request *request);
+
+// Whether the request is a plain produce that gets the default second copy, if a member keeps up.
+bool produce_wants_second_copy(const struct service *service, const struct request *request);
 
 // Whether this node may produce, and has not just refused an earlier produce of the session. If
 // not, the request is answered.
@@ -54,6 +66,10 @@ void produces_advance(struct session *session);
 
 // A produce was refused for a reason that may pass: refuses those pipelined after it, too.
 void produces_refuse_next(struct session *session);
+
+// A repeat is not settled, or an attempt is obsolete. The client continues on another connection,
+// so the produces that it has pipelined on this one are refused, however late they arrive.
+void produces_refuse_rest(struct session *session);
 
 // A numbered produce failed for a reason that may pass: the session accepts no more of them, and
 // refuses the plain produces that were pipelined after it.
