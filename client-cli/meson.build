@@ -174,6 +174,7 @@ cli_library = static_library(
     'link/link_twin.c',
     'produce/bare_copies.c',
     'produce/copies.c',
+    'produce/doubled_lines.c',
     'produce/flight.c',
     'produce/identity_table.c',
     'produce/import_history.c',

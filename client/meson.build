@@ -2,6 +2,7 @@
 client_core_sources = files(
   'acks.c',
   'attachment.c',
+  'attempts.c',
   'backoff.c',
   'codec.c',
   'conditions.c',
@@ -12,6 +13,7 @@ client_core_sources = files(
   'parts.c',
   'produces.c',
   'produces_results.c',
+  'produces_time.c',
   'requests.c',
   'result.c',
   'roster.c',

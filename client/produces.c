@@ -1,6 +1,6 @@
 // Batches are a list in the order of the calls, and calls ("tickets") a ring beside it: a batch
 // knows which tickets it holds. A batch keeps its events until it is answered, so that it can be
-// sent again when it is certain that nothing was stored.
+// sent again: as a new produce if it is certain that nothing was stored, or else as a repeat.
 //
 // A call with conditions is a batch of its own. It always has a key or a producer, so it is sent
 // again even if it may have been stored. The same holds for a transaction with events. Without
@@ -10,11 +10,11 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client/conditions.h"
 #include "client/drafts.h"
 #include "client/produces_state.h"
-#include "client/roster.h"
 #include "proto/base/limits.h"
 #include "proto/model/error_text.h"
 
@@ -48,7 +48,7 @@ void outgoing_free(struct produces *produces, struct outgoing *outgoing)
     }
     list_remove(&outgoing->node);
     give_back(produces, &outgoing->batch);
-    buffer_deinit(&outgoing->after);
+    buffer_deinit(&outgoing->views);
     if (outgoing->conditional) {
         parts_deinit(&outgoing->conditional->parts);
     }
@@ -72,6 +72,7 @@ void produces_deinit(struct produces *produces)
     while (produces->spares_count > 0) {
         batch_deinit(&produces->spares[--produces->spares_count]);
     }
+    lanes_deinit(&produces->lanes);
     free(produces->told_parts);
     free(produces->ring);
 }
@@ -100,7 +101,7 @@ static bool settings_equal(const struct produce_settings *a, const struct produc
 {
     return bytes_equal(a->after, b->after) && a->after_timeout_ms == b->after_timeout_ms &&
            a->replicas == b->replicas && a->replicas_timeout_ms == b->replicas_timeout_ms &&
-           a->is_separate == b->is_separate;
+           a->is_separate == b->is_separate && a->local_key.length == 0 && b->local_key.length == 0;
 }
 
 static struct outgoing *open_batch(const struct produces *produces)
@@ -119,16 +120,21 @@ static int open_new(struct produces *produces, const struct produces_call *call,
     memset(outgoing, 0, offsetof(struct outgoing, reason));
     outgoing->reason.text[0] = '\0';
     list_init(&outgoing->node);
-    int err = buffer_append(&outgoing->after, call->settings.after);
-    if (err != 0) {
+    const struct produce_settings *settings = &call->settings;
+    if (buffer_append(&outgoing->views, settings->after) != 0 ||
+        buffer_append(&outgoing->views, settings->local_key) != 0) {
+        buffer_deinit(&outgoing->views);
         free(outgoing);
-        return err;
+        return ERR_MEMORY;
     }
     if (produces->spares_count > 0) {
         outgoing->batch = produces->spares[--produces->spares_count];
     }
     outgoing->settings = call->settings;
-    outgoing->settings.after = buffer_bytes(&outgoing->after);
+    outgoing->settings.after.data = outgoing->views.data;
+    if (settings->local_key.length > 0) {
+        outgoing->settings.local_key.data = outgoing->views.data + settings->after.length;
+    }
     outgoing->ticket_first = produces->ticket_end;
     outgoing->ticket_end = produces->ticket_end;
     outgoing->lingers_until = instant_add(call->now, produces->limits.linger);
@@ -217,6 +223,10 @@ static int fill_new(struct produces *produces, const struct produces_call *call,
     if (err == BATCH_FULL) {
         return reason_set(reason, ERR_LIMIT, "events of more than %llu bytes in one call",
                           (unsigned long long)PRODUCE_BYTES_MAX);
+    }
+    if (err == 0 && call->settings.local_key.length > 0) {
+        outgoing->state = OUTGOING_QUEUED;
+        return conditions_check_batch(&outgoing->batch, reason);
     }
     if (err != 0 || conditions_are_plain(&call->conditions)) {
         return err;
@@ -326,7 +336,9 @@ struct outgoing *produces_queued(struct produces *produces)
         return NULL;
     }
     produces->queued = node;
-    return outgoing_of(node);
+    const struct doubts *doubts = &produces->doubts;
+    bool waits = doubts->count > 0 && outgoing_of(node)->ticket_first > doubts->last_ticket;
+    return waits ? NULL : outgoing_of(node);
 }
 
 void produces_sent(struct produces *produces, struct outgoing *outgoing, uint64_t stream_end)
@@ -337,23 +349,78 @@ void produces_sent(struct produces *produces, struct outgoing *outgoing, uint64_
     produces->sent_count++;
 }
 
-static void settle(struct produces *produces, struct outgoing *outgoing, int err)
+static void end_doubt(struct produces *produces, struct outgoing *outgoing)
+{
+    assert(outgoing->attempts.is_in_doubt && produces->doubts.count > 0);
+    outgoing->attempts = (struct attempts){0};
+    if (--produces->doubts.count == 0) {
+        produces->doubts = (struct doubts){0};
+    }
+}
+
+// The reason is only that of the last attempt.
+static void end_as_unknown(struct outgoing *outgoing)
+{
+    const struct reason cause = outgoing->reason;
+    outgoing->err = reason_set(&outgoing->reason, ERR_UNKNOWN,
+                               "an attempt got no answer, so the events may or may not be "
+                               "stored. The last attempt: %s",
+                               error_text_without_outcome(cause.text));
+}
+
+void produces_settle(struct produces *produces, struct outgoing *outgoing, int err)
 {
     produces->sent_count -= outgoing->state == OUTGOING_SENT;
     outgoing->state = OUTGOING_ANSWERED;
     outgoing->err = err;
     produces->pending_bytes -= outgoing->batch.events.length;
     give_back(produces, &outgoing->batch);
-    if (!outgoing->conditional) {
-        return;
+    bool is_unknown = err != 0 && (outgoing->attempts.is_in_doubt || outgoing->may_be_doubled);
+    if (outgoing->attempts.is_in_doubt) {
+        end_doubt(produces, outgoing);
     }
-    produces->pending_bytes -= CONDITIONAL_BYTES + outgoing->conditional->parts.steps.length;
-    if (outgoing->conditional->is_unknown) {
-        const struct reason cause = outgoing->reason; // its outcome is only that of one attempt
-        outgoing->err = reason_set(&outgoing->reason, ERR_UNKNOWN,
-                                   "an attempt got no answer, so the events may or may not be "
-                                   "stored. The last attempt: %s",
-                                   error_text_without_outcome(cause.text));
+    if (outgoing->conditional) {
+        produces->pending_bytes -= CONDITIONAL_BYTES + outgoing->conditional->parts.steps.length;
+        is_unknown = outgoing->conditional->is_unknown;
+    }
+    if (is_unknown) {
+        end_as_unknown(outgoing);
+    }
+}
+
+// Returns whether a plain produce whose attempt may have been stored can be repeated.
+static bool begin_doubt(struct produces *produces, struct outgoing *outgoing, struct instant now)
+{
+    struct doubts *doubts = &produces->doubts;
+    if (outgoing->attempts.tag.attempt.first == 0 || !produces->limits.reconnects) {
+        return false;
+    }
+    if (doubts->count == 0) {
+        doubts->until = instant_add(now, duration_ms(REPEAT_PATIENCE_MS));
+    }
+    doubts->count += !outgoing->attempts.is_in_doubt;
+    doubts->last_ticket = MAX(doubts->last_ticket, outgoing->ticket_first);
+    attempts_note_unanswered(&outgoing->attempts, &produces->lanes);
+    produces->check_at = instant_earlier(produces->check_at, produces_doubts_deadline(produces));
+    return true;
+}
+
+void produces_give_up_doubts(struct produces *produces)
+{
+    LIST_FOR_EACH(&produces->batches, node)
+    {
+        struct outgoing *outgoing = outgoing_of(node);
+        if (!outgoing->attempts.is_in_doubt) {
+            continue;
+        }
+        assert(outgoing->state == OUTGOING_QUEUED);
+        if (produces->limits.repeats) {
+            end_doubt(produces, outgoing);
+            outgoing->may_be_doubled = true;
+        } else {
+            produces_settle(produces, outgoing, ERR_UNKNOWN);
+            produces->given_up++;
+        }
     }
 }
 
@@ -391,7 +458,7 @@ static bool can_come(const struct produces_limits *limits, const struct outgoing
 
 // Nothing behind it may be stored without it: what was not sent ends like it, and what was is not
 // sent again.
-static void fail_behind(struct produces *produces, struct outgoing *failed)
+void produces_fail_behind(struct produces *produces, struct outgoing *failed)
 {
     produces->ticket_failed = failed->ticket_first;
     produces->queued = NULL;
@@ -406,7 +473,7 @@ static void fail_behind(struct produces *produces, struct outgoing *failed)
         outgoing->denial = failed->denial;
         outgoing->reason = failed->reason;
         if (outgoing->state != OUTGOING_SENT) {
-            settle(produces, outgoing, failed->err);
+            produces_settle(produces, outgoing, failed->err);
         }
     }
 }
@@ -431,9 +498,9 @@ static void fail_denied(struct produces *produces)
     {
         struct outgoing *outgoing = outgoing_of(node);
         if (outgoing->is_denied && outgoing->state == OUTGOING_QUEUED) {
-            settle(produces, outgoing, ERR_DENIED);
+            produces_settle(produces, outgoing, ERR_DENIED);
             if (produces->limits.repeats) {
-                fail_behind(produces, outgoing);
+                produces_fail_behind(produces, outgoing);
             }
         }
     }
@@ -465,15 +532,15 @@ static void take_verdict(struct produces *produces, struct outgoing *outgoing,
         // Without a key, a conflict does not tell whether an earlier attempt has cancelled a timer.
         bool has_key = conditional->conditions.producer_kind != PRODUCER_NONE;
         conditional->is_unknown &= err != 0 && !(has_key && conditional->parts.is_too_low);
-        settle(produces, outgoing, err);
+        produces_settle(produces, outgoing, err);
         return;
     }
     if (conditions_settle_attempts(&conditional->conditions, &conditional->verdict)) {
         conditional->is_unknown = false;
     }
-    settle(produces, outgoing,
-           conditions_explain(&conditional->conditions, &conditional->verdict, &outgoing->batch,
-                              &outgoing->reason));
+    produces_settle(produces, outgoing,
+                    conditions_explain(&conditional->conditions, &conditional->verdict,
+                                       &outgoing->batch, &outgoing->reason));
 }
 
 void produces_send_again(struct produces *produces, struct outgoing *outgoing)
@@ -484,34 +551,50 @@ void produces_send_again(struct produces *produces, struct outgoing *outgoing)
     produces->sent_count--;
 }
 
+// A refusal of a repeat settles nothing. Returns whether another repeat may follow.
+static bool note_refused_repeat(struct produces *produces, uint32_t code, struct instant now)
+{
+    struct doubts *doubts = &produces->doubts;
+    doubts->is_out_of_reach |= code == WIRE_OUT_OF_REACH;
+    doubts->are_final |= code == WIRE_UNSETTLED;
+    produces->check_at = instant_earlier(produces->check_at, produces_doubts_deadline(produces));
+    return refusal_err(code) == ERR_UNKNOWN || code == WIRE_NOT_MEMBER || code == WIRE_BUSY ||
+           (code == WIRE_DISK_FULL && !instant_reached(doubts->until, now));
+}
+
 // True: the request is queued again.
 static bool take_refusal(struct produces *produces, struct outgoing *outgoing, uint32_t code,
-                         struct bytes text)
+                         struct bytes text, struct instant now)
 {
     int err = refusal_err(code);
     if (outgoing->conditional && err == ERR_UNKNOWN) {
         note_unanswered(outgoing);
+    } else if (code == WIRE_UNKNOWN_OUTCOME || code == WIRE_UNSETTLED) {
+        (void)begin_doubt(produces, outgoing, now);
     }
     outgoing->full_count = code == WIRE_DISK_FULL ? outgoing->full_count + 1 : 0;
     if (outgoing->is_behind_failure) {
-        settle(produces, outgoing, outgoing->err);
+        produces_settle(produces, outgoing, outgoing->err);
         return false;
     }
     reason_set(&outgoing->reason, err, "%.*s", (int)text.length, (const char *)text.data);
-    if (err == ERR_CLOSED || can_come(&produces->limits, outgoing, code)) {
+    bool is_in_doubt = outgoing->attempts.is_in_doubt;
+    if (err == ERR_CLOSED || (is_in_doubt ? note_refused_repeat(produces, code, now)
+                                          : can_come(&produces->limits, outgoing, code))) {
         produces_send_again(produces, outgoing);
-        produces->unknown += err == ERR_UNKNOWN ? outgoing->batch.count : 0;
+        produces->unknown += code == WIRE_UNKNOWN_OUTCOME ? outgoing->batch.count : 0;
+        outgoing->may_be_doubled |= err == ERR_UNKNOWN && !is_in_doubt && !outgoing->conditional;
         return true;
     }
-    settle(produces, outgoing, err);
+    produces_settle(produces, outgoing, err);
     if (produces->limits.repeats) {
-        fail_behind(produces, outgoing);
+        produces_fail_behind(produces, outgoing);
     }
     return false;
 }
 
 bool produces_answered(struct produces *produces, struct outgoing *outgoing,
-                       const struct reply *reply)
+                       const struct reply *reply, struct instant now)
 {
     assert(outgoing->state == OUTGOING_SENT);
     if (reply->kind == REPLY_ERROR) {
@@ -521,7 +604,7 @@ bool produces_answered(struct produces *produces, struct outgoing *outgoing,
         if (!outgoing->is_behind_failure) {
             outgoing->denial = (enum weir_detail)reply->error.detail;
         }
-        return take_refusal(produces, outgoing, reply->error.code, reply->error.text);
+        return take_refusal(produces, outgoing, reply->error.code, reply->error.text, now);
     }
     if (produces->has_denied) {
         fail_denied(produces);
@@ -532,29 +615,44 @@ bool produces_answered(struct produces *produces, struct outgoing *outgoing,
     }
     outgoing->first = reply->produced.first;
     note_stored(produces, outgoing->first, reply->produced.count);
+    attempts_succeed(&outgoing->attempts, &produces->lanes);
+    outgoing->stored_count = reply->produced.count;
     outgoing->nodes_durable = reply->produced.nodes_durable;
     outgoing->remarks = reply->produced.remarks;
-    settle(produces, outgoing, 0);
+    produces_settle(produces, outgoing, 0);
     return false;
+}
+
+// Returns whether a plain produce is queued again after its attempt has had no answer.
+static bool note_plain_unanswered(struct produces *produces, struct outgoing *outgoing,
+                                  struct instant now)
+{
+    if (outgoing->is_behind_failure) {
+        return false;
+    }
+    if (begin_doubt(produces, outgoing, now)) {
+        return true;
+    }
+    outgoing->may_be_doubled |= produces->limits.repeats;
+    return produces->limits.repeats;
 }
 
 // Returns whether the request is queued again although it may have been stored.
 static bool lose_sent(struct produces *produces, struct outgoing *outgoing, bool is_unsent,
-                      const char *text)
+                      const char *text, struct instant now)
 {
     if (outgoing->is_behind_failure && is_unsent) {
-        settle(produces, outgoing, outgoing->err);
+        produces_settle(produces, outgoing, outgoing->err);
         return false;
     }
-    if (outgoing->conditional) {
-        if (!is_unsent) {
-            note_unanswered(outgoing);
-        }
-        reason_set(&outgoing->reason, 0, "%s", text);
+    if (outgoing->conditional && !is_unsent) {
+        note_unanswered(outgoing);
     }
-    bool repeats = outgoing->conditional ? may_resend(&produces->limits, outgoing->conditional)
-                                         : produces->limits.repeats;
-    if (is_unsent || (repeats && !outgoing->is_behind_failure)) {
+    reason_set(&outgoing->reason, 0, "%s", text);
+    if (is_unsent ||
+        (outgoing->conditional
+             ? may_resend(&produces->limits, outgoing->conditional) && !outgoing->is_behind_failure
+             : note_plain_unanswered(produces, outgoing, now))) {
         outgoing->state = OUTGOING_QUEUED;
         produces->sent_count--;
         return !is_unsent;
@@ -564,11 +662,12 @@ static bool lose_sent(struct produces *produces, struct outgoing *outgoing, bool
                    "the connection was lost before the node answered: "
                    "the events may or may not be stored");
     }
-    settle(produces, outgoing, ERR_UNKNOWN);
+    produces_settle(produces, outgoing, ERR_UNKNOWN);
     return false;
 }
 
-uint64_t produces_lost(struct produces *produces, uint64_t stream_sent, const char *text)
+uint64_t produces_lost(struct produces *produces, uint64_t stream_sent, const char *text,
+                       struct instant now)
 {
     uint64_t repeated = produces->unknown;
     produces->unknown = 0;
@@ -579,137 +678,12 @@ uint64_t produces_lost(struct produces *produces, uint64_t stream_sent, const ch
         struct outgoing *outgoing = outgoing_of(node);
         outgoing->is_denied = false;
         if (outgoing->state == OUTGOING_SENT &&
-            lose_sent(produces, outgoing, outgoing->stream_end > stream_sent, text)) {
+            lose_sent(produces, outgoing, outgoing->stream_end > stream_sent, text, now)) {
             repeated += outgoing->batch.count;
         }
     }
+    if (produces->doubts.are_final) {
+        produces_give_up_doubts(produces);
+    }
     return repeated;
-}
-
-static bool is_unfinished_conditional(const struct outgoing *outgoing)
-{
-    return outgoing->conditional && outgoing->state != OUTGOING_ANSWERED;
-}
-
-// Ends a queued request with conditions. Those after it are not sent any more, so that none of them
-// is stored without it.
-static void give_up(struct produces *produces, struct outgoing *first, int err, const char *text)
-{
-    assert(first->conditional && first->state == OUTGOING_QUEUED);
-    struct reason cause;
-    reason_set(&cause, err, "%s", text[0] ? text : "no node could be reached");
-    bool tells_outcome = error_text_tells_outcome(cause.text); // as a node's refusal does
-    for (struct list_node *node = &first->node; node != &produces->batches; node = node->next) {
-        struct outgoing *outgoing = outgoing_of(node);
-        if (!is_unfinished_conditional(outgoing)) {
-            continue;
-        }
-        bool is_sent = outgoing->state == OUTGOING_SENT;
-        bool adds_outcome = !is_sent && !outgoing->conditional->is_unknown && !tells_outcome;
-        outgoing->is_behind_failure = true;
-        outgoing->err = reason_set(&outgoing->reason, err, "%s%s",
-                                   adds_outcome ? TEXT_NOTHING_STORED ": " : "", cause.text);
-        if (!is_sent) {
-            settle(produces, outgoing, err);
-            produces->given_up++;
-        }
-    }
-    if (produces->limits.repeats) {
-        fail_behind(produces, first);
-    }
-}
-
-// Only the requests since the last check lack a time limit, and they are the last ones of the list.
-static void start_times(struct produces *produces, struct instant now)
-{
-    for (struct list_node *node = produces->batches.previous;
-         node != &produces->batches && outgoing_of(node)->ticket_first >= produces->ticket_timed;
-         node = node->previous) {
-        struct conditional *conditional = outgoing_of(node)->conditional;
-        if (!is_unfinished_conditional(outgoing_of(node))) {
-            continue;
-        }
-        conditional->started = now;
-        if (conditional->timeout_ms != WEIR_TIMEOUT_NEVER) {
-            conditional->until = instant_add(now, duration_ms(conditional->timeout_ms));
-        }
-        produces->expires_at = instant_earlier(produces->expires_at, conditional->until);
-    }
-    produces->ticket_timed = produces->ticket_end;
-}
-
-// As produces_check_time.
-static bool end_expired(struct produces *produces, struct instant now)
-{
-    struct instant next = INSTANT_NEVER;
-    LIST_FOR_EACH(&produces->batches, node)
-    {
-        struct outgoing *outgoing = outgoing_of(node);
-        if (!is_unfinished_conditional(outgoing)) {
-            continue;
-        }
-        if (!instant_reached(outgoing->conditional->until, now)) {
-            next = instant_earlier(next, outgoing->conditional->until);
-        } else if (outgoing->state == OUTGOING_SENT) {
-            return true;
-        } else {
-            give_up(produces, outgoing, ERR_TIMEOUT, outgoing->reason.text);
-        }
-    }
-    produces->expires_at = next;
-    return false;
-}
-
-bool produces_check_time(struct produces *produces, struct instant now)
-{
-    if (!instant_reached(produces->check_at, now)) {
-        return false;
-    }
-    start_times(produces, now);
-    bool is_under_way = instant_reached(produces->expires_at, now) && end_expired(produces, now);
-    produces->check_at = produces->expires_at;
-    return is_under_way;
-}
-
-static_assert(ROSTER_ADDRESSES_MAX <= 64, "each address has a bit in `refusers`");
-
-void produces_note_no_leader(struct outgoing *outgoing, uint32_t node, struct instant ready_at,
-                             struct instant now)
-{
-    struct conditional *conditional = outgoing->conditional;
-    if (!conditional || conditional->until.ns == INSTANT_NEVER.ns) {
-        return;
-    }
-    struct instant sent = conditional->started.ns > ready_at.ns ? conditional->started : ready_at;
-    struct instant last_start = {.ns = conditional->until.ns - (now.ns - sent.ns) * 3 / 2};
-    conditional->refusers |= UINT64_C(1) << node;
-    conditional->refusers_until = instant_earlier(conditional->refusers_until, last_start);
-}
-
-void produces_connected(struct produces *produces, uint32_t node, struct instant now)
-{
-    produces->is_last_id_here = false;
-    LIST_FOR_EACH(&produces->batches, each)
-    {
-        struct outgoing *outgoing = outgoing_of(each);
-        if (!is_unfinished_conditional(outgoing)) {
-            continue;
-        }
-        const struct conditional *conditional = outgoing->conditional;
-        bool is_refuser = conditional->refusers >> node & 1;
-        if (instant_reached(conditional->until, now) ||
-            (is_refuser && instant_reached(conditional->refusers_until, now))) {
-            give_up(produces, outgoing, ERR_TIMEOUT, outgoing->reason.text);
-        }
-    }
-}
-
-void produces_end(struct produces *produces, int err, const char *text)
-{
-    LIST_FOR_EACH(&produces->batches, node)
-    {
-        if (is_unfinished_conditional(outgoing_of(node))) {
-            give_up(produces, outgoing_of(node), err, text);
-        }
-    }
 }

@@ -1,6 +1,7 @@
 // What is to be produced, from weir_produce to its result: batches, and the calls in them.
 #pragma once
 
+#include "client/attempts.h"
 #include "client/core/batch.h"
 #include "client/core/core.h"
 #include "client/parts.h"
@@ -15,6 +16,7 @@ struct produce_settings {
     uint32_t replicas;
     uint32_t replicas_timeout_ms;
     bool is_separate;
+    struct bytes local_key; // empty: none. A call with one has its own batch
 };
 
 enum outgoing_state {
@@ -45,19 +47,22 @@ struct outgoing {
     enum outgoing_state state;
     struct batch batch;
     struct conditional *conditional; // NULL: a plain produce
-    struct buffer after;
-    struct produce_settings settings; // its `after` is a view of that
+    struct attempts attempts;        // of a plain produce
+    struct buffer views;
+    struct produce_settings settings; // its views point into that
     uint64_t ticket_first;
     uint64_t ticket_end;
     struct instant lingers_until; // while open
     uint64_t stream_end;          // sent: where it ends in the bytes of this connection
     int err;                      // answered
     struct event_id first;
+    uint32_t stored_count;
     uint32_t nodes_durable;
     uint32_t remarks;
     struct refusals refusals; // by nodes that accept no events yet
     uint32_t full_count;      // consecutive attempts that were refused because a disk is full
     enum weir_detail denial;  // of the last refusal; it counts only if `err` is ERR_DENIED
+    bool may_be_doubled;      // it was sent as a new produce, although an attempt was in doubt
     bool is_behind_failure;   // and therefore not sent again
     bool is_denied;           // on this connection, and queued for the next one; see `reason`
     struct reason reason;     // must come last, because only its first byte is zeroed
@@ -83,9 +88,18 @@ struct produces_limits {
     uint32_t pending_events_max;
     uint64_t pending_bytes_max;
     size_t addresses_count;
-    bool repeats;    // resend plain produces that may already be stored
+    bool repeats;    // send plain produces as new ones if their repeats settle nothing
     bool retries;    // resend plain produces that a node has refused for now
-    bool reconnects; // the client reconnects, and resends requests with conditions
+    bool reconnects; // the client reconnects, and repeats unanswered requests
+};
+
+// The plain produces that are being repeated. Later produces wait for them, to keep their order.
+struct doubts {
+    uint32_t count;
+    uint64_t last_ticket; // of the batch that was made last
+    struct instant until; // then they are given up
+    bool is_out_of_reach; // a node has said so; a client with `repeats` gives up only after that
+    bool are_final;       // they are given up with the connection
 };
 
 enum { PRODUCES_SPARES_MAX = 8 };
@@ -115,6 +129,9 @@ struct produces {
     struct weir_part_result *told_parts; // likewise; owned
     struct event_id last_id;             // the highest that a node has acknowledged
     bool is_last_id_here; // it was acknowledged on this connection, so it need not be sent
+    struct lanes lanes;
+    struct doubts doubts;
+    bool knows_local_keys; // the node of this connection
     bool has_key_seed;
     uint8_t key_seed[WEIR_KEY_SEED_SIZE];
 };
@@ -149,8 +166,8 @@ void produces_flush(struct produces *produces);
 void produces_linger(struct produces *produces, struct instant now);
 struct instant produces_deadline(const struct produces *produces);
 
-// The oldest batch that waits for a connection, or NULL; and that it was given to a core, whose
-// stream of bytes ends at `stream_end` with it.
+// The oldest batch that waits for a connection and may be sent now, or NULL; and that it was given
+// to a core, whose stream of bytes ends at `stream_end` with it.
 struct outgoing *produces_queued(struct produces *produces);
 void produces_sent(struct produces *produces, struct outgoing *outgoing, uint64_t stream_end);
 
@@ -160,14 +177,15 @@ void produces_send_again(struct produces *produces, struct outgoing *outgoing);
 // Its answer. True: the node has done nothing, and it is queued again; because the node stops, or,
 // if this repeats, because it cannot produce now.
 bool produces_answered(struct produces *produces, struct outgoing *outgoing,
-                       const struct reply *reply);
+                       const struct reply *reply, struct instant now);
 
 // The connection is lost, of whose stream `stream_sent` bytes were taken. Returns how many events
 // are to be sent again that may be stored. `text` says why it was lost.
-uint64_t produces_lost(struct produces *produces, uint64_t stream_sent, const char *text);
+uint64_t produces_lost(struct produces *produces, uint64_t stream_sent, const char *text,
+                       struct instant now);
 
-// Ends the requests with conditions whose time is over. True: such a request is still under way,
-// and ends once its connection is lost.
+// Ends the repeats and the requests with conditions whose time is over. True: such a request is
+// still under way, and ends once its connection is lost.
 bool produces_check_time(struct produces *produces, struct instant now) MUST_CHECK;
 
 // The node at this place in the roster, connected since `ready_at`, has no leader for the request.
@@ -175,9 +193,13 @@ bool produces_check_time(struct produces *produces, struct instant now) MUST_CHE
 // ends the request: the time limit would cut the attempt off, and turn "not stored" into "unknown".
 void produces_note_no_leader(struct outgoing *outgoing, uint32_t node, struct instant ready_at,
                              struct instant now);
-void produces_connected(struct produces *produces, uint32_t node, struct instant now);
+void produces_connected(struct produces *produces, uint32_t node, const struct reply_hello *hello,
+                        struct instant now);
 
-// The client has ended, without a connection. Ends all requests with conditions.
+// Ends a queued produce with a local key, which the connected node would ignore.
+void produces_refuse_unsupported(struct produces *produces, struct outgoing *outgoing);
+
+// The client has ended, without a connection. Ends all repeats and requests with conditions.
 void produces_end(struct produces *produces, int err, const char *text);
 
 // The next result to be handed out, in order; or that of one ticket. Views stay until the next call

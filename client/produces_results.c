@@ -30,6 +30,12 @@ static void fill(const struct outgoing *outgoing, const struct ticket *entry, ui
     produced->nodes_durable = outgoing->nodes_durable;
     produced->is_not_after_parent = outgoing->remarks & REMARK_NOT_AFTER_PARENT;
     produced->is_replicas_late = outgoing->remarks & REMARK_REPLICAS_LATE;
+    produced->has_one_copy = outgoing->remarks & REMARK_ONE_COPY;
+    produced->may_be_doubled = outgoing->may_be_doubled;
+    produced->is_repeat |= (outgoing->remarks & REMARK_REPEATED) != 0;
+    if (outgoing->settings.local_key.length > 0) {
+        produced->stored_count = outgoing->stored_count;
+    }
     produced->is_mixed = outgoing->remarks & REMARK_MIXED;
 }
 

@@ -1,4 +1,4 @@
-// The helpers that produces.c and produces_results.c share.
+// The helpers that the files produces*.c share.
 #pragma once
 
 #include "client/produces.h"
@@ -21,3 +21,20 @@ static inline struct outgoing *outgoing_of(struct list_node *node)
 
 // Takes the batch out of the list, and frees it.
 void outgoing_free(struct produces *produces, struct outgoing *outgoing);
+
+// Gives the request its result. After an unanswered attempt, any error becomes ERR_UNKNOWN.
+void produces_settle(struct produces *produces, struct outgoing *outgoing, int err);
+
+// Nothing after the request may be stored without it.
+void produces_fail_behind(struct produces *produces, struct outgoing *failed);
+
+// Stops repeating the queued produces that are in doubt: they end as unknown, or become new ones.
+void produces_give_up_doubts(struct produces *produces);
+
+// When the doubts are given up, unless they are settled before.
+static inline struct instant produces_doubts_deadline(const struct produces *produces)
+{
+    const struct doubts *doubts = &produces->doubts;
+    bool is_limited = doubts->count > 0 && (!produces->limits.repeats || doubts->is_out_of_reach);
+    return is_limited ? doubts->until : INSTANT_NEVER;
+}

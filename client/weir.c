@@ -14,7 +14,8 @@
 
 enum {
     CONNECT_TIMEOUT_MS = 5000,
-    GOOD_MS = 1000, // a connection that has lasted so long was of use
+    GOOD_MS = 1000,            // a connection that has lasted so long was of use
+    REPEAT_PAUSE_MS_MAX = 500, // a longer pause would use up the time for repeats
     BATCH_EVENTS = 4096,
     BATCH_BYTES = 256 * 1024,
     PENDING_EVENTS = 262144,
@@ -315,7 +316,8 @@ static uint64_t end_connection(struct weir *weir, int err)
     if (core_detail(connection->core) != DETAIL_NONE) {
         weir->lost_detail = weir->last_detail = (enum weir_detail)core_detail(connection->core);
     }
-    uint64_t repeated = produces_lost(&weir->produces, weir->stream_sent, weir->lost_reason.text);
+    uint64_t repeated =
+        produces_lost(&weir->produces, weir->stream_sent, weir->lost_reason.text, weir->now);
     requests_lost(&weir->requests, weir->stream_sent);
     weir_lose_attachments(weir, connection->core);
     weir->connection = NULL;
@@ -383,6 +385,9 @@ void weir_disconnected(struct weir *weir, int err, const char *text, int64_t now
     struct duration pause = token == TOKEN_REPLACED
                                 ? roster_stay(&weir->roster, was_good)
                                 : roster_lost(&weir->roster, was_good && token != TOKEN_UNKNOWN);
+    if (weir->produces.doubts.count > 0 && pause.ns > duration_ms(REPEAT_PAUSE_MS_MAX).ns) {
+        pause = duration_ms(REPEAT_PAUSE_MS_MAX);
+    }
     weir->until = instant_add(weir->now, pause);
     weir->want = WEIR_WANT_TIME;
     if (pause.ns == 0) {
@@ -468,7 +473,7 @@ static void send_requests(struct weir *weir, struct core *core)
     }
 }
 
-static int send_batch(const struct weir *weir, struct core *core, const struct outgoing *outgoing)
+static int send_batch(struct weir *weir, struct core *core, struct outgoing *outgoing)
 {
     uint64_t tag = (uint64_t)(uintptr_t)outgoing;
     struct produce_options options = {
@@ -482,6 +487,9 @@ static int send_batch(const struct weir *weir, struct core *core, const struct o
         options.last_id = (struct last_id){.cluster = weir->cluster, .id = weir->produces.last_id};
     }
     if (!outgoing->conditional) {
+        attempts_begin(&outgoing->attempts, &weir->produces.lanes, weir->now);
+        options.tag = &outgoing->attempts.tag;
+        options.local_key = outgoing->settings.local_key;
         return core_produce(core, &outgoing->batch, &options, tag);
     }
     struct request_numbered numbered = {
@@ -504,6 +512,10 @@ static void send_batches(struct weir *weir, struct core *core)
         struct outgoing *outgoing = produces_queued(&weir->produces);
         if (!outgoing) {
             return;
+        }
+        if (outgoing->settings.local_key.length > 0 && !weir->produces.knows_local_keys) {
+            produces_refuse_unsupported(&weir->produces, outgoing);
+            continue;
         }
         if (send_batch(weir, core, outgoing) != 0) {
             return; // too many are under way, or there is no memory now: later

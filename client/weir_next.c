@@ -79,7 +79,12 @@ void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
     weir->is_ready = true;
     weir->was_ready = true;
     weir->ready_at = weir->now;
-    produces_connected(&weir->produces, weir->roster.at, weir->now);
+    produces_connected(&weir->produces, weir->roster.at, hello, weir->now);
+    const struct last_id last_id = {.cluster = cluster, .id = weir->produces.last_id};
+    if ((hello->features & FEATURE_ONCE) && !event_id_is_none(last_id.id) &&
+        core_tell_last_id(weir->connection->core, &last_id) != 0) {
+        weir_drop(weir, ERR_MEMORY, err_text(ERR_MEMORY));
+    }
     weir_resume(weir);
 }
 
@@ -132,7 +137,8 @@ static bool redirect_produce(struct weir *weir, struct outgoing *outgoing,
 {
     const struct produces_limits *limits = &weir->produces.limits;
     if (reply->kind != REPLY_ERROR || reply->error.code != WIRE_NOT_MEMBER ||
-        outgoing->conditional || limits->retries || weir->reconnect != WEIR_RECONNECT_ALWAYS) {
+        outgoing->conditional || outgoing->attempts.is_in_doubt || limits->retries ||
+        weir->reconnect != WEIR_RECONNECT_ALWAYS) {
         return false;
     }
     if (weir->readiness == READINESS_UNKNOWN &&
@@ -149,7 +155,7 @@ static bool answer_produce(struct weir *weir, struct outgoing *outgoing, const s
     if (reply->kind == REPLY_ERROR && reply->error.code == WIRE_NO_LEADER) {
         produces_note_no_leader(outgoing, weir->roster.at, weir->ready_at, weir->now);
     }
-    return produces_answered(&weir->produces, outgoing, reply);
+    return produces_answered(&weir->produces, outgoing, reply, weir->now);
 }
 
 void weir_on_answer(struct weir *weir, const struct notice *notice)

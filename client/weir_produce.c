@@ -45,6 +45,21 @@ static int take_timer_options(const struct weir_produce_options *options,
     return err != 0 ? err : conditions_read_of_transaction(&keyed, &call->conditions, reason);
 }
 
+static int take_local_key(const struct weir_produce_options *options, struct produces_call *call,
+                          struct reason *reason)
+{
+    if (!options->key || call->parts || options->expect != WEIR_EXPECT_NO_NUMBER ||
+        options->due_ms != 0 || options->delay_ms != 0) {
+        return reason_set(reason, ERR_INVALID,
+                          "is_local needs a key, and no expectation, timer or transaction");
+    }
+    struct weir_produce_options keyed = *options;
+    struct produce_conditions checked;
+    keyed.replicas = 0;
+    call->settings.local_key = bytes_of_text(options->key);
+    return conditions_read(&keyed, &checked, reason);
+}
+
 static int take_produce_options(struct weir *weir, const struct weir_produce_options *options,
                                 struct produces_call *call, struct weir_part *timer_part,
                                 struct reason *reason)
@@ -73,6 +88,9 @@ static int take_produce_options(struct weir *weir, const struct weir_produce_opt
     call->is_resumable = read.is_resumable != 0;
     if (err != 0) {
         return err;
+    }
+    if (read.is_local != 0) {
+        return take_local_key(&read, call, reason);
     }
     if (read.due_ms != 0 || read.delay_ms != 0) {
         return take_timer_options(&read, call, timer_part, reason);

@@ -122,7 +122,7 @@ int bench_events_send_stamped(struct bench_events *events, struct weir *weir, ui
     store_be64(stamp + 16, (uint64_t)due.ns);
     const struct weir_draft draft = {
         .size = sizeof draft, .name = bench_events_name(events), .data = payload};
-    const struct weir_produce_options options = {.size = sizeof options,
-                                                 .context = (void *)(uintptr_t)number};
+    const struct weir_produce_options options = {
+        .size = sizeof options, .replicas = 1, .context = (void *)(uintptr_t)number};
     return weir_produce(weir, &draft, 1, &options, NULL);
 }

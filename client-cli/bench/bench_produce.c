@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "client-cli/bench/bench.h"
 #include "client-cli/bench/bench_loop.h"
@@ -37,7 +38,7 @@ static int fill(struct produce_bench *bench, struct bench_connection *connection
         struct weir_produce_options options = {
             .size = sizeof options,
             .context = (void *)(uintptr_t)clock_now().ns,
-            .replicas = (uint32_t)bench->options->replicas,
+            .replicas = (uint32_t)MAX(bench->options->replicas, !bench->options->is_numbered),
             .expect = bench->options->is_numbered ? WEIR_EXPECT_ANY : WEIR_EXPECT_NO_NUMBER,
         };
         int err = weir_produce(connection->weir, bench->drafts, size, &options, NULL);

@@ -25,6 +25,7 @@ enum {
     STATUS_FENCED = 11,       // the producer's epoch is stale, or its sequence has a gap
     STATUS_GONE = 12,         // --on-gone fail: events were removed or lost
     STATUS_NO_RESOURCES = 13, // link: out of memory or threads, so a restart may help
+    STATUS_DOUBLED = 14,      // produced, but some lines may be stored twice
     STATUS_SIGNAL = 128,      // plus the signal's number
 };
 

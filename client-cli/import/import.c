@@ -87,8 +87,10 @@ static const struct option_row rows[] = {
      "order. Use it for namespaces with gaps, and in every later import of them",
      AS_FLAG(struct options, renumbers), .is_usual = true},
     {"replicas", 0, "N", NULL,
-     "Wait until N nodes have stored each plain event (default: 1). With a majority, the import "
-     "goes no faster than the lines between the nodes. If fewer have it after 5s, the event is "
+     "Wait until N nodes have stored each plain event (default: two while a nearby member keeps "
+     "up). "
+     "With a majority, the import goes no faster than the lines between the nodes. If fewer have "
+     "it after 5s, the event is "
      "still stored, and the exit status is 4. Numbered events always wait for a majority",
      AS_NUMBER(struct options, replicas, 1, REPLICAS_MAX), .is_usual = true},
     {"with-removed", 0, NULL, NULL,

@@ -76,6 +76,11 @@ static void check_conditions(const struct options *options, struct option_parser
 {
     const struct producer_options *produce = &options->produce;
     bool has_conditions = producer_has_conditions(produce);
+    if (produce->is_local && (!produce->key || has_conditions)) {
+        option_refuse(parser, produce->key ? "--local cannot be combined with --expect, --producer "
+                                             "or a timer, which need a majority"
+                                           : "--local needs --key");
+    }
     if (produce->key && produce->producer) {
         option_refuse(parser, "--key and --producer cannot be combined");
     }
@@ -86,7 +91,8 @@ static void check_conditions(const struct options *options, struct option_parser
     if (has_conditions && produce->replicas > 0) {
         option_refuse(parser,
                       "--replicas cannot be combined with --expect, --key or --producer, which "
-                      "always wait for a majority");
+                      "always wait for a majority%s",
+                      produce->key ? "; --key with --local does not" : "");
     }
     if (options->timeout_ms > 0 && produce->replicas == 0 && !has_conditions) {
         option_refuse(parser,
@@ -265,8 +271,13 @@ static const struct option_row rows[] = {
      "Store the events only once for this key. If the namespace has a produce with this key, print "
      "the ids of that produce. Not with --lines or --json",
      AS_TEXT(struct options, produce.key), .is_usual = true},
+    {"local", 0, NULL, &conditions_group,
+     "With --key: let the node alone decide, which needs no majority. It stores no key that it "
+     "has, "
+     "from any node. Two nodes that are cut off from each other can both store a key",
+     AS_FLAG(struct options, produce.is_local)},
     {"producer", 0, "NAME", &conditions_group,
-     "Store no event twice when a connection is lost. A new run with this name takes over the "
+     "Store no event twice, even if a node dies. A new run with this name takes over the "
      "namespace: an older run then ends with exit status 11",
      AS_TEXT(struct options, produce.producer)},
     {"skip-bad-lines", 0, NULL, &lines_group,
@@ -288,11 +299,12 @@ static const struct option_row rows[] = {
     {"connect-timeout", 0, "DURATION", &waiting_group,
      "Give up, with exit status 3, if no node can be reached for this long. 0s: do not reconnect "
      "(default: 0s; with several nodes 5s once one has answered; with --lines or --json 1m at the "
-     "start, and no limit later)",
+     "start, and no limit later). By default, an unanswered produce is repeated for 10s",
      AS_DURATION(struct options, connect_timeout_ms, 0, UINT32_MAX)},
     {"replicas", 0, "N", &waiting_group,
-     "Wait until N nodes, including this one, have stored the events (default: 1), or until "
-     "--timeout. If fewer have by then, the events are still stored, and the exit status is 4",
+     "Wait until N nodes, including this one, have stored the events, or until --timeout. If "
+     "fewer have by then, the events are still stored, and the exit status is 4 (default: two "
+     "nodes while a nearby member keeps up, otherwise one)",
      AS_NUMBER(struct options, produce.replicas, 1, REPLICAS_MAX)},
     {"timeout", 0, "DURATION", &waiting_group,
      "With --replicas: how long to wait (default: 5s). With --expect, --key, --producer or a "
@@ -308,11 +320,13 @@ static const struct syntax produce_syntax = {
     .surplus = ": use -n for the namespace, -d for the data",
     .description = "Store events and print their ids, each as soon as it is durable.",
     .notes =
-        "If the connection is lost, --lines and --json reconnect and continue. Events that "
-        "were not acknowledged are sent again: a few may be stored twice, but none are lost. "
-        "With --expect or --producer, none are stored twice.\n\n"
-        "--expect, --key, --producer and timers need a majority of the nodes. Exit status 7 means "
-        "that no leader got the events in time, so they are not stored. With --expect, each "
+        "If the connection is lost, the events without an answer are repeated, and stored once. If "
+        "their node stays out of reach for 10s, a single produce fails as unknown. --lines and "
+        "--json then go on at another node, name the lines that may be stored twice, and end with "
+        "exit status 14. With --expect or --producer, none are stored twice.\n\n"
+        "--expect, --key without --local, --producer and timers need a majority of the nodes. Exit "
+        "status 7 means that no leader got the events in time, so they are not stored. With "
+        "--expect, each "
         "id is followed by the event's number and time.",
     .examples = {"weir produce -n /food/breakfast/eggs -d 'I made some eggs'",
                  "weir produce -n /photos --file egg.jpg",
@@ -323,6 +337,7 @@ static const struct syntax produce_syntax = {
                  "weir produce -n /orders/7/timeout -d expired --delay 15m",
                  "weir produce -n /accounts/7 -d +100 -d -30 --expect 1",
                  "weir produce -n /mail -d hello --key order-42",
+                 "weir produce -n /moves -d 5 --key scan-8812 --local",
                  "tail -F log | weir produce -n /web --lines - --producer web1",
                  "weir consume -o json | weir -H other.example produce --json - --copy"},
 };
@@ -359,6 +374,7 @@ static int check_drafts(const struct options *options, const struct weir_draft *
         .size = sizeof how,
         .expect = options->produce.expect,
         .key = options->produce.key,
+        .is_local = options->produce.is_local,
         .producer = options->produce.producer,
         .due_ms = options->produce.due_ms,
         .delay_ms = options->produce.delay_ms,
@@ -493,7 +509,7 @@ static int produce_and_warn(struct producer *producer, const char *name,
 // all pieces first, or its readers would end without them.
 static int produce_plain_final(struct producer *producer, const struct weir_draft *final)
 {
-    if (producer->has_moved || producer->has_repeated) {
+    if (producer->has_moved || producer->doubled.events > 0) {
         cli_say("after the lost connection, pieces may be repeated or out of order, so the content "
                 "has no final event, and its readers still wait; --expect any prevents this");
         return STATUS_FAILURE;
@@ -564,7 +580,7 @@ static int produce(const struct cli *cli, const struct options *options,
         struct bytes given = options->name ? bytes_of_text(options->name) : buffer_bytes(&name);
         say_success(&producer, name.length > 0 ? buffer_bytes(&name) : given, names_several);
         int late = late_events_report(producer.late, options->produce.replicas);
-        status = status != 0 ? status : late;
+        status = producer.doubled.events > 0 ? STATUS_DOUBLED : status != 0 ? status : late;
     } else if (producer.acknowledged > 0) {
         say_partial_success(&producer);
     }
@@ -607,6 +623,7 @@ static void set_patience(struct options *options)
 {
     struct producer_options *produce = &options->produce;
     produce->is_stream = options->lines || options->json;
+    produce->awaits_repeats = !produce->is_stream && !options->has_connect_timeout;
     produce->start_timeout_ms = options->connect_timeout_ms;
     produce->lost_timeout_ms = options->connect_timeout_ms;
     if (!options->has_connect_timeout && produce->is_stream) {

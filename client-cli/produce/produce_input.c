@@ -61,6 +61,8 @@ static int add(struct stream *stream, const struct weir_draft *drafts, uint32_t 
     const struct producer_options *options = stream->producer->options;
     bool is_slip = !options->is_quiet && !options->is_import &&
                    name_slips_find(&stream->slips, stream->producer->weir, drafts[0].name, &slip);
+    uint64_t last = stream->source.number + stream->input->is_json; // that line is not taken yet
+    stream->producer->lines = (struct line_range){last - count + 1, last};
     int err = producer_add(stream->producer, drafts, count, number, reason);
     if (err != 0) {
         return err;

@@ -1,9 +1,7 @@
 // Results come in the order of the calls, so ids are printed in the order of the input. When the
-// connection is lost with events in flight, they may or may not have been stored. Those of a stream
-// are sent again, in their order, because a log had better have a line twice than not at all; how
-// many there were is said. A single event is not: its reader can look. What was not sent
-// goes to the next node, or to the same one when it is back. Events with conditions are always sent
-// again, and are stored once.
+// connection is lost, libweir repeats the events in flight, and they are stored once. If it cannot
+// settle that, those of a stream are sent as new events, because a log had better have a line twice
+// than not at all, and their lines are named. A single event is not: its reader can look.
 //
 // An import begins anew after a lost connection, which it cannot do with standard input. But a node
 // refuses numbered events while it is sending a backlog, and libweir then connects again. So after
@@ -77,12 +75,12 @@ int producer_open(struct producer *producer, const struct cli *cli,
     // libweir repeats a single produce with conditions within its time limit, and says why it
     // failed.
     bool is_left_to_library = !options->is_stream && producer_has_conditions(options);
+    bool moves = is_patient || is_left_to_library || addresses.count > 1;
     struct weir_options connection = {
         .addresses = addresses.list,
         .addresses_count = addresses.count,
         .begins_with_first = true,
-        .reconnect = is_patient || is_left_to_library || addresses.count > 1 ? WEIR_RECONNECT_LATER
-                                                                             : WEIR_RECONNECT_NEVER,
+        .reconnect = moves || options->awaits_repeats ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
         .batch_events_max = options->batch_events_max,
         .pending_events_max = PRODUCER_EVENTS_MAX + PRODUCE_EVENTS_MAX,
         .repeats = options->is_stream && is_patient,
@@ -94,6 +92,7 @@ int producer_open(struct producer *producer, const struct cli *cli,
         .options = options,
         .prints_ids = prints_ids(options),
         .reconnects = connection.reconnect != WEIR_RECONNECT_NEVER && !is_left_to_library,
+        .only_repeats = !moves && options->awaits_repeats,
         .sequences = {.cli = cli, .name = options->producer},
         .lost_until = INSTANT_NEVER,
     };
@@ -110,6 +109,8 @@ void producer_close(struct producer *producer)
     weir_free(producer->weir);
     sequences_deinit(&producer->sequences);
     flight_deinit(&producer->flight);
+    doubled_lines_say(&producer->doubled);
+    doubled_lines_deinit(&producer->doubled);
     output_deinit(&producer->output);
 }
 
@@ -154,13 +155,16 @@ static int send_drafts(struct producer *producer, const struct weir_draft *draft
     if (goes_alone && weir_pending(producer->weir) > 0) {
         return reason_set(reason, ERR_BUSY, "earlier events have no result yet");
     }
-    if (is_paced(producer) && flight_reserve(&producer->flight) != 0) {
+    if ((is_paced(producer) && flight_reserve(&producer->flight) != 0) ||
+        doubled_lines_reserve(&producer->doubled) != 0) {
         return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
     int err = weir_produce(producer->weir, drafts, count, how, NULL);
     if (err != 0) {
         return reason_set(reason, err, "%s", weir_reason_text(producer->weir));
     }
+    doubled_lines_add(&producer->doubled, producer->lines);
+    producer->lines = (struct line_range){0};
     if (is_paced(producer)) {
         flight_add(&producer->flight, bytes_of_drafts(drafts, count), count, clock_now());
     }
@@ -186,6 +190,7 @@ int producer_add(struct producer *producer, const struct weir_draft *drafts, siz
         .expect = number > 0 ? WEIR_EXPECT_VERSION : options->expect,
         .version = number > 0 ? number - 1 : options->version,
         .key = options->key,
+        .is_local = options->is_local,
         .due_ms = options->due_ms,
         .delay_ms = options->delay_ms,
         .timeout_ms = options->timeout_ms > 0 ? options->timeout_ms : WEIR_TIMEOUT_NEVER,
@@ -260,6 +265,15 @@ static void note_late(struct producer *producer, const struct weir_produced *pro
     producer->late.count += produced->count;
 }
 
+static void note_one_copy(struct producer *producer, const struct weir_produced *produced)
+{
+    if (produced->has_one_copy && !producer->has_said_one_copy && !producer->options->is_quiet) {
+        producer->has_said_one_copy = true;
+        progress_clear(&producer->progress);
+        cli_say("stored on one node only so far, because no nearby member is keeping up");
+    }
+}
+
 // A stream may never end, so the warning comes at once. `weir produce -d` has its own.
 static void note_mixed(struct producer *producer, const struct weir_produced *produced)
 {
@@ -300,6 +314,7 @@ static int on_stored(struct producer *producer, const struct weir_produced *prod
         producer->has_remarked = true;
     }
     note_late(producer, produced);
+    note_one_copy(producer, produced);
     note_mixed(producer, produced);
     note_warning(producer, produced);
     producer->version = produced->version;
@@ -347,6 +362,7 @@ static int say_unread(void)
 
 static int flush(struct producer *producer)
 {
+    doubled_lines_say(&producer->doubled);
     int outcome = output_flush(&producer->output);
     if (outcome == OUTPUT_INTERRUPTED) {
         return cli_status_of_signal(producer->cli);
@@ -392,7 +408,7 @@ static void on_failed(struct producer *producer, const struct weir_produced *pro
     }
     bool is_unknown = produced->err == WEIR_ERR_UNKNOWN;
     producer->unknown += is_unknown ? produced->count : 0;
-    if (!is_unknown || producer_has_conditions(producer->options)) {
+    if (!is_unknown || producer_has_conditions(producer->options) || producer->options->is_stream) {
         on_refused(producer, produced);
     }
 }
@@ -400,6 +416,10 @@ static void on_failed(struct producer *producer, const struct weir_produced *pro
 static int on_produced(struct producer *producer, const struct weir_produced *produced)
 {
     producer->is_alone = false;
+    if (produced->may_be_doubled) {
+        progress_clear(&producer->progress);
+    }
+    doubled_lines_answer(&producer->doubled, produced->may_be_doubled ? produced->count : 0);
     if (is_paced(producer)) {
         flight_settle(&producer->flight, produced->is_replicas_late, clock_now());
     }
@@ -452,6 +472,9 @@ static void on_lost(struct producer *producer, const char *text)
         producer->lost_until =
             is_limited ? instant_add(clock_now(), duration_ms((int64_t)wait_ms)) : INSTANT_NEVER;
     }
+    if (options->awaits_repeats && producer->has_repeated) {
+        producer->lost_until = INSTANT_NEVER; // libweir bounds the repeats
+    }
     reason_clear(&producer->unreported);
     if (!producer->is_silent) {
         report_loss(producer, text);
@@ -461,8 +484,7 @@ static void on_lost(struct producer *producer, const char *text)
 static void on_connection(struct producer *producer, const struct weir_notice *notice)
 {
     bool is_lost = notice->kind == WEIR_NOTICE_DISCONNECTED;
-    producer->repeated += is_lost && !producer->is_alone ? notice->connection->repeated : 0;
-    producer->has_repeated = producer->has_repeated || producer->repeated > 0;
+    producer->has_repeated |= is_lost && !producer->is_alone && notice->connection->repeated > 0;
     if (!producer->reconnects) {
         return;
     }
@@ -484,11 +506,6 @@ static void on_connection(struct producer *producer, const struct weir_notice *n
     }
     progress_clear(&producer->progress);
     cli_say("connected again, to %s", notice->connection->address);
-    if (producer->repeated > 0 && !producer_has_conditions(producer->options)) {
-        cli_say("%" PRIu64 " event%s sent again, and may be stored twice", producer->repeated,
-                producer->repeated == 1 ? " was" : "s were");
-        producer->repeated = 0;
-    }
 }
 
 // Ends with events that have no answer.
@@ -516,6 +533,18 @@ static int end_import(struct producer *producer, const char *text)
     return STATUS_CANNOT_CONNECT;
 }
 
+// The only node is lost, and no event is in doubt.
+static int end_unrepeated(struct producer *producer, const struct weir_connection *lost)
+{
+    uint64_t left = weir_pending(producer->weir);
+    if (left == 0) {
+        return 0;
+    }
+    cli_say("%s", lost->text);
+    cli_say("%" PRIu64 " event%s not sent", left, left == 1 ? " was" : "s were");
+    return cli_status(lost->err);
+}
+
 // Everything that has come. 0 or the exit status.
 static int take(struct producer *producer)
 {
@@ -539,6 +568,10 @@ static int take(struct producer *producer)
         if (notice->kind == WEIR_NOTICE_DISCONNECTED && producer->options->is_import &&
             !producer->is_alone) {
             return end_import(producer, notice->connection->text);
+        }
+        if (notice->kind == WEIR_NOTICE_DISCONNECTED && producer->only_repeats &&
+            !producer->has_repeated && notice->connection->repeated == 0) {
+            return end_unrepeated(producer, notice->connection);
         }
         if (notice->kind == WEIR_NOTICE_CONNECTED || notice->kind == WEIR_NOTICE_DISCONNECTED) {
             on_connection(producer, notice);
@@ -612,7 +645,10 @@ int producer_finish(struct producer *producer)
         const struct producer_options *options = producer->options;
         if (options->is_stream || !producer_has_conditions(options)) {
             say_unknown(producer->unknown);
-        } else {
+        }
+        if (options->is_local) {
+            cli_say("the same command can be repeated safely at the same node");
+        } else if (!options->is_stream && producer_has_conditions(options)) {
             cli_say("%s", options->key ? "the same command can be repeated safely"
                                        : "with --key, such a produce can be repeated safely");
         }

@@ -9,6 +9,7 @@
 #include "client-cli/common/print_event.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/produce/copies.h"
+#include "client-cli/produce/doubled_lines.h"
 #include "client-cli/produce/flight.h"
 #include "client-cli/produce/sequences.h"
 
@@ -32,11 +33,13 @@ struct producer_options {
     bool is_stream;            // what a lost connection leaves without an answer is sent again
     uint64_t start_timeout_ms; // to wait for a node that is not up yet; 0: not at all
     uint64_t lost_timeout_ms;  // to wait for one later; 0: see below; UINT64_MAX: for ever
+    bool awaits_repeats; // a single produce waits for libweir's repeats, whatever lost_timeout_ms
 
     // Conditions, as in libweir. In a stream, `version` is for the first events of each namespace.
     enum weir_expect expect;
     uint64_t version;
     const char *key;
+    bool is_local; // the key is, so it is not a condition
     const char *producer;
     uint64_t due_ms; // at most one of these two is not 0; the events then become timers
     uint64_t delay_ms;
@@ -50,8 +53,8 @@ static inline bool producer_sets_timers(const struct producer_options *options)
 
 static inline bool producer_has_conditions(const struct producer_options *options)
 {
-    return options->expect != WEIR_EXPECT_NO_NUMBER || options->key || options->producer ||
-           producer_sets_timers(options);
+    return options->expect != WEIR_EXPECT_NO_NUMBER || (options->key && !options->is_local) ||
+           options->producer || producer_sets_timers(options);
 }
 
 // Events that fewer nodes hold than were asked for.
@@ -80,18 +83,21 @@ struct producer {
     struct instant report_due; // before the first event is stored: no new reason is said earlier
     struct losses losses;      // since then
     struct instant lost_until; // then it is given up
-    uint64_t repeated;         // events that were sent again and may be there twice
-    bool has_repeated;         // some, at any time
-    struct weir_id last;       // of the last event that was acknowledged
-    bool has_moved;            // the acknowledged events have several actors
-    struct copies *copies;     // that hear of results; NULL: none
-    bool is_mixed;             // plain events went to a numbered namespace
-    bool has_remarked;         // that something is not ordered after its parent
-    bool has_warned;           // that timers will be late
-    int status;                // of the first thing that went wrong, or 0
-    struct reason said;        // of what was refused last
-    uint64_t plain_bytes;      // of an import, since the last event that went alone
-    bool is_alone;             // a numbered event of an import is in flight, and nothing may follow
+    bool has_repeated;         // events were sent again that may have been stored
+    bool only_repeats;         // it connects again for nothing else
+    struct line_range lines;   // of the next events; the caller sets it
+    struct doubled_lines doubled;
+    bool has_said_one_copy;
+    struct weir_id last;   // of the last event that was acknowledged
+    bool has_moved;        // the acknowledged events have several actors
+    struct copies *copies; // that hear of results; NULL: none
+    bool is_mixed;         // plain events went to a numbered namespace
+    bool has_remarked;     // that something is not ordered after its parent
+    bool has_warned;       // that timers will be late
+    int status;            // of the first thing that went wrong, or 0
+    struct reason said;    // of what was refused last
+    uint64_t plain_bytes;  // of an import, since the last event that went alone
+    bool is_alone;         // a numbered event of an import is in flight, and nothing may follow
     struct sequences sequences;
     struct flight flight;        // only with replicas
     uint64_t acknowledged_later; // those of `acknowledged` that came after a refused event
@@ -104,7 +110,7 @@ struct producer {
 };
 
 // Connects, and does so again when the connection is lost; with a lost_timeout_ms of 0 only if
-// there are several addresses, and then nothing is sent twice. `options` must outlive the producer.
+// there are several addresses, or to repeat. `options` must outlive the producer.
 // 0 or the exit status, after saying why.
 int producer_open(struct producer *producer, const struct cli *cli,
                   const struct producer_options *options);

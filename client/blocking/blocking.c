@@ -55,6 +55,9 @@ static void go_on_greeting(struct weir *weir)
     struct reason reason = {0};
     struct driver *driver = weir->driver;
     int outcome = driver->tls ? tls_node_greet(&driver->node, driver->tls, &reason) : 0;
+    struct timespec wall;
+    clock_gettime(CLOCK_REALTIME, &wall); // weir_clock stands still while the machine sleeps
+    weir->produces.lanes.slept_ms = (int64_t)wall.tv_sec * 1000 - weir_clock() / duration_ms(1).ns;
     if (outcome < 0) {
         lose(weir, outcome, reason.text);
     } else if (outcome == 0 && weir_connected(weir, weir_clock()) != 0) {

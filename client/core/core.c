@@ -64,7 +64,7 @@ int core_new(const struct core_config *config, struct instant now, struct core *
                   .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                               FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
                               FEATURE_SAFE_POINTS | FEATURE_LAST_ID | FEATURE_QUEUES |
-                              (config->continues_on_gone ? FEATURE_GONE : 0) |
+                              FEATURE_ONCE | (config->continues_on_gone ? FEATURE_GONE : 0) |
                               (config->only_administers ? FEATURE_ADMINISTERS : 0),
                   .token = config->token},
     };
@@ -181,11 +181,16 @@ struct instant core_deadline(const struct core *core)
     return instant_add(is_pinged ? core->pinged : core->heard, core->silence);
 }
 
-int core_ask_reach(struct core *core)
+int core_tell_last_id(struct core *core, const struct last_id *last_id)
 {
-    struct request ping = {.kind = REQUEST_PING};
+    struct request ping = {.kind = REQUEST_PING, .ping.last_id = *last_id};
     struct pending_request own = {.is_own = true};
     return request_add(core, &core->others, &ping, &own, (struct bytes){0});
+}
+
+int core_ask_reach(struct core *core)
+{
+    return core_tell_last_id(core, &(struct last_id){0});
 }
 
 uint64_t core_reach(const struct core *core, struct reach *reach_out)
@@ -253,6 +258,8 @@ int refusal_err(uint32_t wire_error)
     case WIRE_DISK_FULL:
         return ERR_FULL;
     case WIRE_UNKNOWN_OUTCOME:
+    case WIRE_OUT_OF_REACH:
+    case WIRE_UNSETTLED:
         return ERR_UNKNOWN;
     case WIRE_CORRUPT:
         return ERR_CORRUPT;
@@ -305,6 +312,8 @@ int core_produce(struct core *core, const struct batch *batch,
         request.produce.after = options->after;
         request.produce.last_id = options->last_id;
         request.produce.is_separate = options->is_separate;
+        request.produce.tag = options->tag ? *options->tag : (struct produce_tag){0};
+        request.produce.local_key = options->local_key;
         request.produce.replicas = options->replicas;
         request.produce.replicas_timeout_ms = options->replicas_timeout_ms;
     }

@@ -137,11 +137,16 @@ int refusal_err(uint32_t wire_error);
 // How a batch is to be stored. Zero values mean the defaults.
 struct produce_options {
     struct request_after after;
-    uint32_t replicas; // answered when so many nodes hold it durably, this one included: 1
+    uint32_t replicas;            // answered when so many nodes hold it durably, this one included
     uint32_t replicas_timeout_ms; // then it is answered anyway, with REMARK_REPLICAS_LATE: 5 s
     struct last_id last_id;
-    bool is_separate; // as in struct request_produce
+    bool is_separate;              // as in struct request_produce
+    const struct produce_tag *tag; // may be NULL
+    struct bytes local_key;
 };
+
+// Makes the connection's next read wait for the client's last write. Its answer is not handed out.
+int core_tell_last_id(struct core *core, const struct last_id *last_id) MUST_CHECK;
 
 // `options` NULL: the defaults. The answer's nodes_durable says how many nodes are known to hold
 // it; whatever that is, the batch is stored.

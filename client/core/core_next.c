@@ -233,7 +233,10 @@ static bool are_ids(struct event_id first, uint32_t count)
 static bool has_matching_ids(const struct reply *reply, uint32_t count)
 {
     if (reply->kind == REPLY_PRODUCED) {
-        return reply->produced.count == count && are_ids(reply->produced.first, count);
+        const struct reply_produced *produced = &reply->produced;
+        bool is_repeat = produced->remarks & REMARK_REPEATED; // a key may have had other events
+        return (is_repeat ? produced->count - 1 < PRODUCE_EVENTS_MAX : produced->count == count) &&
+               are_ids(produced->first, produced->count);
     }
     const struct produce_verdict *verdict = &reply->numbered.verdict;
     if (verdict->outcome == OUTCOME_STORED) {

@@ -67,8 +67,8 @@ struct weir_options {
 
     enum weir_reconnect reconnect;
 
-    bool repeats; // if a connection is lost, send unanswered produces again: those that had been
-                  // stored are then stored twice. See weir/produce.h
+    bool repeats; // send a produce as a new one where it would end as unknown: if it had been
+                  // stored, it is then stored twice. See weir/produce.h
     bool retries; // send produces again that a node did not store because it cannot accept events
                   // now, or is busy: to another one, or later. `repeats` includes this
 

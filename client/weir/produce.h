@@ -3,26 +3,22 @@
 // Events are collected in a batch, which is sent as one atomic request. An event is stored only
 // once its result says so.
 //
-// A node cannot tell a repeated plain produce from a new one. So when a connection is lost:
-//
-// - Requests of which the socket had not taken the last byte cannot have been stored. They are sent
-//   on the next connection.
-// - If a node is stopping, it says of each request it refuses that it did nothing. These are sent
-//   again too.
-// - All others without an answer end with WEIR_ERR_UNKNOWN and are not repeated: their events may
-//   or may not be stored. The program decides whether to look, to repeat them, or to give events an
-//   attribute by which consumers recognise duplicates.
+// When a connection is lost, the client repeats the unanswered requests by itself, in their order,
+// and each is stored once. That needs no majority. Later requests wait for these, so that the order
+// is kept. If the node that may have the events stays out of reach for 10 s, or no longer knows,
+// the requests end with WEIR_ERR_UNKNOWN: their events may or may not be stored. They end so at
+// once with WEIR_RECONNECT_NEVER, or with a node of version 1.3.0.
 //
 // A node that has just started accepts no events yet. With WEIR_RECONNECT_ALWAYS, the first
 // produces on a connection then go to the next node, or wait: 7.5 s with the default
 // `connect_timeout_ms`.
 //
 // A program that must never lose an event, and prefers to store some twice, sets `repeats` in its
-// options. Then these are sent again as well, in their order, and WEIR_NOTICE_DISCONNECTED says how
-// many there are. If a node cannot accept events now, or is busy, the client uses the next one, or
-// tries again after a pause: `retries` is for this alone. A node with a full disk is left too, once
-// for each address. If an event is refused all the same, those waiting behind it end with the same
-// error, so that the program can continue from there.
+// options. Then such requests are sent as new ones, in their order, and their results have
+// `may_be_doubled`. If a node cannot accept events now, or is busy, the client uses the next one,
+// or tries again after a pause: `retries` is for this alone. A node with a full disk is left too,
+// once for each address. If an event is refused all the same, those waiting behind it end with the
+// same error, so that the program can continue from there.
 //
 // A produce with conditions (`expect`, `key` or `producer`) goes through the cluster's leader,
 // needs a majority, and is stored once. Each call is a request of its own, and many may be under
@@ -109,6 +105,9 @@ struct weir_produced {
     // timer that a cancel names, is cancelled.
     const struct weir_part_result *repeated_parts;
     bool is_cancelled; // a repeat: the timer `first` was cancelled, so its event never appears
+
+    bool has_one_copy; // by default, and in a cluster: no nearby member has confirmed a second copy
+    bool may_be_doubled; // with `repeats`: an unanswered attempt may have stored the events too
 };
 
 typedef void weir_on_produced(struct weir *weir, const struct weir_produced *produced);
@@ -135,7 +134,8 @@ struct weir_produce_options {
     void *context;                 // passed back with the result
     const char *after;             // cursor that the node must have reached; NULL: none
     uint32_t after_timeout_ms;     // 0: the node's default (1 s)
-    uint32_t replicas; // answer once this many nodes have stored it durably; 0: 1; at most 16
+    uint32_t replicas; // answer once this many nodes have stored it durably; at most 16. 0: two,
+                       // while a nearby member keeps up
     uint32_t replicas_timeout_ms; // answer after this time in any case; 0: 5 s
 
     // Conditions. The events must have one namespace, at most 62 attributes each, and at most
@@ -166,6 +166,11 @@ struct weir_produce_options {
     // Without conditions: each event counts as a produce of its own, although many share a request.
     // So other nodes, links and projections need not wait for all of them.
     uint64_t is_separate; // 0 or 1
+
+    // With `key`: the connected node alone decides, and stores the events unless it has that key.
+    // This needs no majority, and allows `replicas`, but no other condition and no timer. The
+    // limits of conditions apply. The result has `is_repeat` and `stored_count`.
+    uint64_t is_local; // 0 or 1
 };
 
 // Gives a client of weir_new the random bytes from which it makes keys, for example from
