@@ -170,7 +170,8 @@ void store_append(struct store_port *port, struct append *append)
     append->port = port;
     append->result = 0;
     bool takes_first = append->kind == APPEND_ACTOR || append->kind == APPEND_HOLLOW ||
-                       append->kind == APPEND_REPAIR || append->kind == APPEND_SKIP_CAUSE;
+                       append->kind == APPEND_REPAIR || append->kind == APPEND_SKIP_CAUSE ||
+                       append->kind == APPEND_FOUND;
     append->first = takes_first ? append->first : 0;
     append->head = 0;
     append_list_add(&port->submitted, append);

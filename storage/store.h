@@ -212,7 +212,7 @@ enum append_kind {
     APPEND_SHOW, // makes `shown` visible, and gives up `causes`. STORE_GAP: they do not fit the log
     APPEND_FIND_TAG, // looks `tag` up, and changes nothing
     APPEND_SHUT_OUT, // the same; unless it is found, no attempt up to this one is ever stored
-    APPEND_FOUND,    // a produce that is stored already: it only keeps its place among the others
+    APPEND_FOUND,    // a produce that is stored as `first`, `actor`: it only keeps its place
 };
 
 // The tag of a produce. The results are 0, or:

@@ -94,12 +94,15 @@ integration_tests = {
     'last_id': 120,
     'leader_change': 400,
     'leaving': 300,
+    'local_keys': 180,
     'membership': 240,
     'one_cluster': 300,
     'readiness': 120,
+    'repeats': 240,
     'replication': 300,
     'retired': 180,
     'reverted_alone': 180,
+    'second_copy': 180,
     'sick_coordinator': 400,
     'sick_leader': 400,
     'sick_member': 400,
@@ -303,7 +306,7 @@ integration_tests = {
 unsanitized = ['embed_exit', 'install', 'packages', 'release', 'released_library', 'released_tests',
                'site']
 # These also run with the thread sanitizer.
-threaded = ['bad_input', 'blobs', 'boundary', 'causal_order', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'last_id', 'latest', 'lifecycle', 'lifecycle_events', 'links', 'loads', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'retention', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'timers_cli', 'timers_firing', 'timers_http', 'timers_reach', 'timers_removal', 'tls', 'transactions', 'transactions_json', 'trimming']
+threaded = ['bad_input', 'blobs', 'boundary', 'causal_order', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'last_id', 'latest', 'lifecycle', 'lifecycle_events', 'links', 'loads', 'local_keys', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'repeats', 'replication', 'replies', 'restart', 'retention', 'run', 'second_copy', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'timers_cli', 'timers_firing', 'timers_http', 'timers_reach', 'timers_removal', 'tls', 'transactions', 'transactions_json', 'trimming']
 # These run in a plain `tests/run`, with only the packages of `deploy/install-deps --quick-tests`.
 smoke = ['access', 'backup', 'bank', 'cluster_cli', 'consistency', 'derived_tokens', 'example', 'filters', 'http_manage', 'http_produce', 'http_read', 'http_workers', 'lifecycle', 'numbered_http', 'patterns', 'policies', 'produce', 'python_workers', 'queue_restarts', 'redis_groups', 'redis_keys', 'removal_cli', 'restart', 'rolling_restart', 'subscriptions', 'tls_client']
 

@@ -34,17 +34,17 @@ static bool parse_attempt(struct bytes text, struct lane_attempt *attempt_out)
 
 static bool parse_repeat(struct bytes text, struct produce_tag *tag)
 {
-    struct bytes part = text;
+    struct bytes part;
     uint64_t age_ms;
     bool has_more = http_take_until(&text, '.', &part);
-    if (!http_is_number(has_more ? part : text, 0, SEQUENCE_MAX, &age_ms)) {
+    if (!http_is_number(part, 0, SEQUENCE_MAX, &age_ms)) {
         return false;
     }
     tag->age_ms = age_ms < UINT32_MAX ? (uint32_t)age_ms : UINT32_MAX;
     while (has_more) {
         has_more = http_take_until(&text, '.', &part);
         if (tag->nodes_count == REPEAT_NODES_MAX ||
-            !parse_uuid(has_more ? part : text, &tag->nodes[tag->nodes_count++])) {
+            !parse_uuid(part, &tag->nodes[tag->nodes_count++])) {
             return false;
         }
     }
