@@ -6,7 +6,7 @@ import subprocess
 import uuid
 
 from harness.cluster import Cluster
-from harness.http_requests import post, refused
+from harness.http_requests import ask, post, refused
 from harness.metrics import scrape
 from harness.weir_test import Server, expect, expect_equal, main, test
 
@@ -106,6 +106,33 @@ def the_command_keeps_its_order_when_its_node_dies(folder):
         first, second = producer.stdout.wait_lines(2, 30)
         expect(first < second, "the ids are reversed", first, second)
         expect_equal(scrape(cluster[2])[SKIPPED], 1, "skipped ids")
+
+
+READS = ("/events/plain", "/events/plain?latest", "/namespaces")
+
+
+@test
+def a_read_at_another_node_sees_the_write_of_its_client(folder):
+    with Cluster(folder, 2, env={"WEIR_CLUSTER_TIMEOUT": "40s"}) as cluster:
+        cluster.proxy.rule(1, 2, delay=0.05)
+        for target in READS * 3:
+            last = post(cluster[1], "/events/plain?replicas=1", "x").headers[HEADER.lower()]
+            answer = ask(cluster[2], "GET", target, headers={HEADER: last})
+            expect(last[:25].encode() in answer.body, f"{target} lacks {last}", answer)
+
+
+@test
+def a_read_goes_on_without_a_write_that_is_cut_off_and_raises_no_clock(folder):
+    with Cluster(folder, 2) as cluster:
+        cluster.wait_equal()
+        cluster.proxy.part([1], [2])
+        run_ahead(cluster[1])
+        last = write(cluster[1], "plain")
+        far_ahead = f"{int(last[:20]) + 10**12:020}{last[20:]}"
+        for value in (last, far_ahead):
+            for target in READS:
+                ask(cluster[2], "GET", target, headers={HEADER: value})
+        expect(write(cluster[2], "plain") < far_ahead, "a read has raised the clock")
 
 
 if __name__ == "__main__":
