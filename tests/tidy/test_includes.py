@@ -127,6 +127,7 @@ TABLE = {
         "replication/replica.h",
         "replication/series_status.h",
         "replication/spread.h",
+        "replication/ticks.h",
         "server/durable/core/group.h",
         "server/durable/",
         "server/numbered/",
