@@ -432,7 +432,8 @@ void ticks_tick(struct replica *replica);
 struct instant ticks_deadline(const struct replica *replica);
 void ticks_note_contact(struct replica *replica); // also before a link is removed
 void ticks_record(struct replica *replica, struct bytes key, struct bytes value);
-// The counter that absent members may have reached while this node was down, or 0.
+void ticks_find_witness(struct replica *replica); // among the members of the start's round
+// The counter that absent members may have reached before this node's start has ended, or 0.
 uint64_t ticks_counter_at_start(const struct replica *replica);
 void promises_record_tick(struct replica *replica);
 struct instant promises_record_deadline(const struct replica *replica);

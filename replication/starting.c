@@ -159,7 +159,10 @@ void starting_ask(struct replica *replica, struct link *link, const struct peer_
         answer_text(replica, link, question->token, ANSWER_LATER, "");
         return;
     }
-    const struct starting_state *state = &replica->starting;
+    struct starting_state *state = &replica->starting;
+    for (uint32_t i = 0; question->actor == link->actor && i < state->round.count; i++) {
+        state->round.members[i].is_starting |= state->round.members[i].actor == link->actor;
+    }
     if (state->phase != STARTING_DONE && has_forgotten(replica)) {
         const struct peer_answer forgotten = {
             .token = question->token, .result = ANSWER_LATER, .promised = state->unheard};
@@ -278,6 +281,7 @@ void starting_tick(struct replica *replica)
     if (round_tick(replica, &state->round) != 0 || state->phase != STARTING_COMPARING) {
         return;
     }
+    ticks_find_witness(replica);
     if (!joining_knows_members(replica)) {
         state->since = replica->now; // whom to ask is not known before
         return;

@@ -5,8 +5,8 @@
 //
 // A node in a large cluster always lacks some links, so it always ticks.
 //
-// Only a node that starts without its members uses the wall clock, to estimate how long they may
-// have been ticking.
+// A node that starts takes the tick of a running member, its *witness*. Only without one does it
+// use the wall clock, to estimate how long the absent members may have been ticking.
 
 #include "replication/ticks.h"
 
@@ -114,19 +114,51 @@ void ticks_record(struct replica *replica, struct bytes key, struct bytes value)
     }
 }
 
-uint64_t ticks_counter_at_start(const struct replica *replica)
+// --- The start ---------------------------------------------------------------------------------
+
+// A member that is starting does not tick, so its tick may be as old as its last run.
+void ticks_find_witness(struct replica *replica)
+{
+    struct ticks_state *state = &replica->ticks;
+    struct round *round = &replica->starting.round;
+    struct instant heard = round->since;
+    state->has_witness = false;
+    for (uint32_t i = 0; i < round->count; i++) {
+        struct round_member *member = &round->members[i];
+        member->heard.ns = MAX(member->heard.ns, last_heard(replica, member->actor).ns);
+        if (member->is_answered && !member->is_starting) {
+            state->has_witness = true;
+            heard.ns = MAX(heard.ns, member->heard.ns);
+        }
+    }
+    int64_t silent_ns = state->has_witness ? replica->now.ns - heard.ns : 0;
+    state->missed_ticks = (uint64_t)(silent_ns / duration_ms(TICK_PERIOD_MS).ns);
+}
+
+// Returns 0 if the wall clock is not needed, or tells nothing.
+static uint64_t tick_by_wall_clock(const struct replica *replica)
 {
     const struct ticks_state *state = &replica->ticks;
     const uint64_t own_tick = tick_of(replica->config.clock);
-    const bool is_told = highest_tick(replica) > own_tick; // by a member that has run longer
-    if (!has_other_members(replica) || !replica->starting.lacks_answers || is_told ||
-        state->saved_wall_ms == 0 || replica->series.wall_ms <= state->saved_wall_ms) {
+    const bool is_told = state->has_witness && highest_tick(replica) > own_tick;
+    if (!replica->starting.lacks_answers || is_told || state->saved_wall_ms == 0 ||
+        replica->series.wall_ms <= state->saved_wall_ms) {
         return 0;
     }
     CODE_PROBE(true, "a node that starts alone catches up with the ticks by its wall clock");
     uint64_t down_ticks = (replica->series.wall_ms - state->saved_wall_ms) / TICK_PERIOD_MS;
-    uint64_t tick = MIN(state->saved_tick, own_tick + 1) + MIN(down_ticks, DOWN_TICKS_MAX);
-    return tick_first_counter(MIN(tick, TICK_MAX));
+    return MIN(state->saved_tick, own_tick + 1) + MIN(down_ticks, DOWN_TICKS_MAX);
+}
+
+uint64_t ticks_counter_at_start(const struct replica *replica)
+{
+    if (!has_other_members(replica)) {
+        return 0;
+    }
+    const uint64_t missed = replica->ticks.missed_ticks;
+    const uint64_t by_witness = missed > 0 ? highest_tick(replica) + missed : 0;
+    const uint64_t by_wall_clock = tick_by_wall_clock(replica);
+    return tick_first_counter(MIN(MAX(by_witness, by_wall_clock), TICK_MAX));
 }
 
 // --- Ticking -----------------------------------------------------------------------------------

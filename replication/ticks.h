@@ -14,6 +14,10 @@ struct ticks_state {
     uint64_t tick;     // the clock has reached it
     struct instant at; // that tick, or the last contact with all members
 
+    // The start.
+    bool has_witness;      // a member has answered that was not starting itself
+    uint64_t missed_ticks; // since such a member was last heard
+
     // The record.
     uint64_t saved_tick;
     uint64_t saved_wall_ms; // 0: there is none

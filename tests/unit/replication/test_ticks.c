@@ -134,6 +134,46 @@ START_TEST(members_that_start_together_do_not_count_their_downtime)
 }
 END_TEST
 
+static bool first_produces(struct network *network)
+{
+    return may_produce(network, 0);
+}
+
+START_TEST(a_member_that_is_cut_off_while_it_starts_makes_up_for_its_ticks)
+{
+    struct network *network = running(3);
+    network_stop(network, 0);
+    network_block(network, 0, 2, true);
+    network_run(network, 20000);
+    network_start(network, 0);
+    network_run(network, 1000);
+    assert_near(tick_at(network, 0), tick_at(network, 1));
+    cut_off_first(network, true);
+    ck_assert(network_run_until(network, first_produces, 10000));
+    assert_near(tick_at(network, 0), tick_at(network, 1));
+    network_free(network);
+}
+END_TEST
+
+START_TEST(the_tick_of_a_member_that_is_starting_too_is_not_the_present_one)
+{
+    struct network *network = running(3);
+    network_block(network, 0, 2, true);
+    network_block(network, 1, 2, true);
+    for (int node = 0; node < 2; node++) {
+        network_run(network, 5000);
+        network_stop(network, node);
+    }
+    network_run(network, 300000);
+    network_start(network, 0);
+    network_run(network, 2000);
+    network_start(network, 1);
+    ck_assert(network_run_until(network, first_produces, 10000));
+    assert_near(tick_at(network, 0), tick_at(network, 2));
+    network_free(network);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("ticks");
@@ -144,5 +184,7 @@ int main(void)
     suite_add(suite, a_member_that_stops_cleanly_and_starts_alone_is_level);
     suite_add(suite, a_member_that_crashes_during_a_cut_is_level);
     suite_add(suite, members_that_start_together_do_not_count_their_downtime);
+    suite_add(suite, a_member_that_is_cut_off_while_it_starts_makes_up_for_its_ticks);
+    suite_add(suite, the_tick_of_a_member_that_is_starting_too_is_not_the_present_one);
     return check_main(suite);
 }
