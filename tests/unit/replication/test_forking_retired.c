@@ -388,8 +388,12 @@ START_TEST(frontier_waits_for_a_member_that_the_other_history_has_admitted)
     network_produce(network, WITNESS, NULL);
     network_run(network, 5000);
     uint16_t waits_for = 0;
-    ck_assert_uint_eq(promises_frontier(network->nodes[OWNER].replica, &waits_for),
-                      network->nodes[STRANGER].promise.counter);
+    // The stranger was ticking, so it may have stopped before it could send its last promise.
+    const uint64_t promised =
+        promises_heard(network->nodes[WITNESS].replica, network->nodes[STRANGER].actor);
+    ck_assert_uint_gt(promised, 0);
+    ck_assert_uint_lt(promised, network_held(network, WITNESS, WITNESS + 1));
+    ck_assert_uint_eq(promises_frontier(network->nodes[OWNER].replica, &waits_for), promised);
     network_start(network, STRANGER);
     network_run(network, 10000);
     ck_assert_uint_ge(promises_frontier(network->nodes[OWNER].replica, &waits_for),

@@ -114,7 +114,10 @@ START_TEST(a_forgotten_promise_counts_even_if_its_sender_never_answers)
     node->clock -= 50;
     for (uint32_t i = 0; i < node->records_count; i++) {
         struct network_record *record = &node->records[i];
-        if (bytes_equal(bytes_of(record->key, record->key_length), bytes_of_text("promises"))) {
+        const struct bytes key = bytes_of(record->key, record->key_length);
+        // By its record of the ticks, it would jump above the promise anyway.
+        if (bytes_equal(key, bytes_of_text("promises")) ||
+            bytes_equal(key, bytes_of_text("ticks"))) {
             record->value_length = 0;
         }
     }

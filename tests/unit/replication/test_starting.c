@@ -575,7 +575,7 @@ START_TEST(node_of_which_another_run_is_known_stops_producing)
 }
 END_TEST
 
-enum { UNHEARD = 1000000 };
+enum { UNHEARD = 1000000000 }; // above the ticks of four minutes, which no test here lasts
 
 START_TEST(ids_of_a_node_that_was_always_alone_jump)
 {
