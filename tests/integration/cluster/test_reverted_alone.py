@@ -6,6 +6,7 @@ import shutil
 
 from harness.cluster import Cluster
 from harness.data_files import copy_data, revert
+from harness.ticks import counter_of, produce_ahead, produce_at
 from harness.weir_test import expect, expect_equal, main, test, wait_until
 
 
@@ -48,7 +49,7 @@ def check_broken_promise(folder, alarm_at, code, *names):
     with Cluster(folder, 2, "--start-wait", "500ms") as cluster:
         node, other = cluster[1], cluster[2]
         snapshot = take_snapshot(folder, cluster)
-        last = other.produce("/b", *map(str, range(60)))[-1]
+        last = produce_ahead(other, "/b", *map(str, range(60)))[-1]
         wait_until(lambda: len(other.events("-n", "/b", "--order", "stable")) == 60, "the promise")
         start_reverted(cluster, snapshot, *names)
         expect(node.produce("/a", "alone")[-1] < last, "the id was not promised away")
@@ -115,11 +116,10 @@ def a_rescue_does_not_wait_for_the_series_that_the_other_history_began(folder):
         node = cluster[1]
         snapshot = take_snapshot(folder, cluster)
         node.weir("produce", "-n", "/numbered", "-d", "x", "--expect", "any", seconds=60)
-        node.produce("/b", *map(str, range(60)))
-        node.produce("/a", "forgotten")
+        forgotten = produce_ahead(node, "/a", "forgotten")
         cluster.wait_equal()
         start_reverted(cluster, snapshot, "log")
-        node.produce("/a", "alone")
+        expect(node.produce("/a", "alone") < forgotten, "the branch is not the shorter history")
         cluster.proxy.heal()
         wait_until(lambda: node.has_alarm("forked_strand"), "the alarm", 30)
         rescue(cluster, ["common", "forgotten", "alone"])
@@ -155,14 +155,14 @@ def rescue_with_shared_ids(folder, cluster):
     snapshot = take_snapshot(folder, cluster)
     branch = os.path.join(folder, "branch")
     start_reverted(cluster, snapshot, "log")
-    alone = node.produce("/a", *(f"alone {n}" for n in range(60)))
+    alone = produce_ahead(node, "/a", *(f"alone {n}" for n in range(60)))
     node.stop()
     copy_data(node.data, branch)
     revert(node, snapshot, "log")
     cluster.proxy.heal()
     node.start()
     cluster.wait_ready()
-    ids = node.produce("/a", *(f"other {n}" for n in range(30)))
+    ids = produce_at(node, counter_of(alone[0]), "/a", *(f"other {n}" for n in range(30)))
     expect(ids[-1] in alone, "the histories use different ids")
     cluster.wait_equal()
     start_reverted(cluster, branch, "log")

@@ -5,6 +5,7 @@ import os
 
 from harness.cluster import Cluster
 from harness.data_files import copy_data, revert
+from harness.ticks import produce_ahead
 from harness.weir_test import expect, expect_equal, main, test, wait_until
 
 NOT_REACHED = 9
@@ -28,6 +29,8 @@ def fork_below_a_removal(folder, cluster, leaves_empty_range):
     copy_data(node.data, snapshot)
     node.start()
     cluster.wait_ready()
+    produce_ahead(other, "/b", "ahead of the ticks that node 1 will make up for")
+    cluster.wait_equal()
     if not leaves_empty_range:
         node.produce("/b", "kept")
     last = node.produce("/a", *(f"removed {n}" for n in range(60)))[-1]
