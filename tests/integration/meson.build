@@ -103,6 +103,7 @@ integration_tests = {
     'sick_coordinator': 400,
     'sick_leader': 400,
     'sick_member': 400,
+    'ticks': 120,
     'slow_import': 300,
     'torture': 300,
     'unused_node': 120,

@@ -1,6 +1,7 @@
 // Produces wait for their client's last write, and for the events that this node has relayed.
 
 #include "proto/model/event.h"
+#include "proto/model/tick.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/turn.h"
@@ -159,6 +160,32 @@ START_TEST(invented_ids_raise_the_clock_only_within_the_allowance)
         LAST_ID_ALLOWANCE_AT_START + LAST_ID_ALLOWANCE_PER_MS * ROUNDS * LAST_ID_WAIT_MS / MEMBERS;
     ck_assert_uint_le(counter, allowed + ROUNDS);
     ck_assert_uint_gt(counter, allowed - STEP - STEP);
+}
+END_TEST
+
+// Does what the replica does while it is cut off, at that time since the cut.
+static void tick_alone(uint64_t ms)
+{
+    store_clock_raise(fixture.node->store, tick_first_counter(ms / TICK_PERIOD_MS));
+    atomic_store(&fixture.node->causes.ticking, tick_first_counter(ms) / TICK_PERIOD_MS);
+}
+
+// The other side ticks a moment earlier, and the client comes over in that moment each time.
+START_TEST(client_that_alternates_between_ticking_sides_keeps_its_order)
+{
+    enum { MEMBERS = 3, EARLY_MS = 200, TICKS = 100 };
+    atomic_store(&fixture.node->view.members, MEMBERS);
+    for (uint64_t tick = 1; tick <= TICKS; tick++) {
+        const uint64_t last = tick_first_counter(tick) + 1;
+        tick_alone(tick * TICK_PERIOD_MS - EARLY_MS);
+        uint64_t id = produce(&writer, last, PEER);
+        client_run(&writer);
+        node_pass_ms(&fixture, TICK_PERIOD_MS);
+        ck_assert_uint_gt(stored(&writer, id), last);
+    }
+    const uint64_t invented = tick_first_counter(2 * TICKS);
+    uint64_t id = produce(&writer, invented, PEER);
+    ck_assert_uint_eq(tick_of(stored(&writer, id)), TICKS);
 }
 END_TEST
 
@@ -338,6 +365,7 @@ int main(void)
     tcase_add_test(test_case, invented_id_does_not_end_the_waits_of_others);
     tcase_add_test(test_case, implausible_and_foreign_ids_are_ignored);
     tcase_add_test(test_case, invented_ids_raise_the_clock_only_within_the_allowance);
+    tcase_add_test(test_case, client_that_alternates_between_ticking_sides_keeps_its_order);
     tcase_add_test(test_case, further_gap_replaces_the_oldest);
     tcase_add_test(test_case, last_id_is_skipped_if_waiting_produces_fill_their_memory);
     tcase_add_test(test_case, produce_waits_only_for_events_that_were_relayed_before_it);
