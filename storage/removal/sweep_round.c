@@ -12,9 +12,11 @@
 // raised, if chunks of its position are damaged or have not arrived.
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/base/planted.h"
 #include "proto/model/subscription_event.h"
+#include "proto/model/tick.h"
 #include "storage/removal/gone_records.h"
 #include "storage/removal/sweep_state.h"
 #include "storage/removal/ttl_list.h"
@@ -93,13 +95,21 @@ static bool has_gaps(const struct pending_removal *pending)
            trimmed_is_stored_gap(pending->removal.trimmed);
 }
 
+// Guesses the counters that are used in a span. Its ends tell how full its ticks are.
+static uint64_t used_counters(struct done_range span)
+{
+    const uint64_t ticks = tick_of(span.last) - tick_of(span.first) + 1;
+    const uint64_t per_tick = MAX(span.first - tick_first_counter(tick_of(span.first)),
+                                  span.last - tick_first_counter(tick_of(span.last)));
+    return MIN(span.last - span.first, ticks * MAX(per_tick, 1));
+}
+
 // The search for a trim with gaps skips to its new events anyway.
 static bool is_wide(const struct pending_removal *pending, const struct version_vector *held)
 {
     for (uint32_t i = 0; !has_gaps(pending) && i < spans_count(pending); i++) {
         struct done_range span = span_held(pending, i, held);
-        if (span.first <= span.last &&
-            (span.first == 1 || span.last - span.first >= WIDE_COUNTERS)) {
+        if (span.first <= span.last && (span.first == 1 || used_counters(span) >= WIDE_COUNTERS)) {
             return true;
         }
     }

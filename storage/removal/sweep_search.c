@@ -46,23 +46,6 @@ static bool find_wanted(const struct store *store, uint64_t counter, struct done
 
 // --- Costs ---------------------------------------------------------------------------------------
 
-// Estimates the chunks of a strand in (lower, upper]: it has no more than it has counters, and no
-// more than arrived at this node between its first and its last one.
-static uint64_t chunks_between(struct disk_iterator *strands, uint64_t lower,
-                               struct version_entry upper)
-{
-    struct chunk_place first;
-    struct chunk_place last;
-    uint64_t counters = upper.counter - lower;
-    if (strand_find_from(strands, upper.actor, lower + 1, &first) != 0 ||
-        strand_find(strands, upper.actor, upper.counter, &last) != 0 ||
-        last.record.ordinal < first.record.ordinal) {
-        return counters;
-    }
-    uint64_t arrivals = last.record.ordinal - first.record.ordinal + 1;
-    return arrivals < counters ? arrivals : counters;
-}
-
 uint64_t sweep_search_index_budget(struct store *store, const struct sweep_search *search,
                                    size_t names)
 {
@@ -78,7 +61,7 @@ uint64_t sweep_search_index_budget(struct store *store, const struct sweep_searc
         for (uint32_t i = 0; i < search->upper.count; i++) {
             const struct version_entry upper = search->upper.entries[i];
             uint64_t lower = version_vector_get(&search->lower, upper.actor);
-            chunks += chunks_between(strands, lower, upper);
+            chunks += index_chunks_between(strands, lower, upper);
         }
         disk_iterator_close(strands);
     }
@@ -138,7 +121,7 @@ int sweep_search_use_index(struct store *store, struct sweep_search *search,
     int result = filter_of_indexed_names(names, count, &search->filter);
     if (result == 0) {
         const struct index_scan scan = {
-            .counters = version_vector_distance(&search->lower, &search->upper),
+            .counters = index_events_between(store, &search->lower, &search->upper),
             .chunk_ns = EDIT_CHUNK_NS,
             .step_hits = SWEEP_STEP_CHUNKS,
         };

@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <stdio.h>
 
+#include "proto/model/tick.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/read/steps.h"
@@ -297,6 +298,26 @@ static void produce_windows(unsigned groups, unsigned windows)
     write_index();
 }
 
+START_TEST(a_read_of_few_new_events_walks_through_few_names_also_across_a_tick)
+{
+    enum { ORDERS = 20000, NEW_ORDERS = 10 };
+    struct version_vector before = {0};
+    test_begin();
+    produce_orders(1, 0, ORDERS);
+    ck_assert_int_eq(version_vector_copy(&before, store_port_vector(fixture.port)), 0);
+    store_clock_raise(fixture.store, tick_first_counter((uint64_t)_i));
+    produce_orders(1, ORDERS, NEW_ORDERS);
+    write_index();
+    struct read read;
+    begin_read(&read, READ_CANONICAL, "/shop/**");
+    ck_assert_int_eq(version_vector_copy(&read.lower, &before), 0);
+    ck_assert_uint_eq(finish_read(&read), NEW_ORDERS);
+    ck_assert_uint_lt(counts.name_moves, ORDERS / 20);
+    version_vector_deinit(&before);
+    test_end();
+}
+END_TEST
+
 START_TEST(the_last_events_of_many_names_need_only_the_newest_window)
 {
     enum { GROUPS = 70, WINDOWS = 20 };
@@ -410,6 +431,8 @@ int main(void)
     suite_add_loop(suite, a_step_scans_few_chunks, 0, 3);
     suite_add(suite, a_pattern_skips_the_names_of_each_subtree);
     suite_add_loop(suite, a_long_walk_through_the_names_takes_steps_and_is_not_repeated, 0, 2);
+    suite_add_loop(suite, a_read_of_few_new_events_walks_through_few_names_also_across_a_tick, 0,
+                   2);
     suite_add(suite, the_last_events_of_many_names_need_only_the_newest_window);
     suite_add_loop(suite, a_parked_read_crosses_windows_without_hits_in_short_steps, 0, 2);
     suite_add(suite, parked_reads_over_many_windows_agree_with_the_model);

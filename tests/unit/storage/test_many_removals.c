@@ -6,6 +6,7 @@
 #include "proto/model/namespace_row.h"
 #include "proto/model/numbered.h"
 #include "proto/model/subscription_event.h"
+#include "proto/model/tick.h"
 #include "proto/model/trimmed.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/key_tally.h"
@@ -302,9 +303,15 @@ static void append_removal(const char *name, uint64_t last)
     buffer_deinit(&data);
 }
 
+static void pass_ticks(unsigned ticks)
+{
+    store_clock_raise(fixture.store,
+                      tick_first_counter(tick_of(store_clock(fixture.store)) + ticks));
+}
+
 // Gives /busy a history, and returns the reads of a round with one more removal of that name and
-// the first removal of another.
-static uint64_t sweep_beside_first_removal(unsigned history)
+// the first removal of another, so many ticks later.
+static uint64_t sweep_beside_first_removal(unsigned history, unsigned ticks)
 {
     char name[40];
     for (unsigned i = 0; i < history; i++) {
@@ -312,10 +319,12 @@ static uint64_t sweep_beside_first_removal(unsigned history)
         (void)append_event("/busy", bytes_of_text("x"));
     }
     fixture_index(&fixture);
+    pass_ticks(ticks);
     append_removal("/busy", append_event("/busy", bytes_of_text("x")));
     sweep_all();
     snprintf(name, sizeof name, "/users/%u", history);
     uint64_t events = user_events();
+    pass_ticks(ticks);
     append_removal("/busy", append_event("/busy", bytes_of_text("x")));
     append_removal(name, append_event(name, bytes_of_text("x")));
     fixture_index(&fixture);
@@ -330,8 +339,9 @@ static uint64_t sweep_beside_first_removal(unsigned history)
 START_TEST(the_first_removal_of_a_name_does_not_widen_the_search_for_other_names)
 {
     test_begin();
-    uint64_t young = sweep_beside_first_removal(FEW);
-    ck_assert_uint_le(sweep_beside_first_removal(MANY), 2 * young);
+    const unsigned ticks = _i == 0 ? 0 : 5;
+    uint64_t young = sweep_beside_first_removal(FEW, ticks);
+    ck_assert_uint_le(sweep_beside_first_removal(MANY, ticks), 2 * young);
     test_end();
 }
 END_TEST
@@ -695,7 +705,8 @@ int main(void)
     suite_add_loop(suite, a_notice_reads_only_the_removals_near_the_cursor, 0, 2);
     suite_add(suite, a_notice_passes_over_the_erasures_of_parked_copies);
     suite_add(suite, an_erasure_by_id_does_not_read_the_earlier_ones_of_its_name);
-    suite_add(suite, the_first_removal_of_a_name_does_not_widen_the_search_for_other_names);
+    suite_add_loop(suite, the_first_removal_of_a_name_does_not_widen_the_search_for_other_names, 0,
+                   2);
     suite_add(suite, later_chunks_do_not_make_the_removal_of_many_names_cost_more);
     suite_add(suite, the_sweep_does_not_edit_shared_chunks_again_for_each_group_of_names);
     suite_add(suite, a_page_does_not_read_the_removed_names_after_its_last_name);
