@@ -2,6 +2,7 @@
 // and when the voters should change. It drops voters that are retired or leaving, and adds members
 // that have caught up, or replaces their earlier incarnations.
 
+#include "replication/links_state.h"
 #include "replication/replica_state.h"
 
 enum {
@@ -46,8 +47,20 @@ static struct voters wanted_voters(const struct replica *replica)
     return wanted;
 }
 
-// Each tick exceeds the lease. But while an absent member holds the frontier back, a higher promise
-// helps nobody.
+static bool knows_event_above(const struct replica *replica, uint64_t counter)
+{
+    bool is_known = false;
+    for (uint32_t i = 0; !is_known && i < replica->held.count; i++) {
+        is_known = replica->held.entries[i].counter > counter;
+    }
+    for (uint32_t i = 0; !is_known && i < replica->sources.count; i++) {
+        is_known = replica->sources.entries[i].claimed > counter;
+    }
+    return is_known;
+}
+
+// Each tick exceeds the lease. But a higher promise helps nobody while an absent member holds the
+// frontier back, or while a large cluster, which always ticks, has no new events.
 static bool is_lease_low(const struct replica *replica)
 {
     const struct series_state *series = &replica->series;
@@ -55,6 +68,10 @@ static bool is_lease_low(const struct replica *replica)
         return false;
     }
     bool is_due = instant_reached(series->leading.renew_at, replica->now);
+    if (!is_due && is_large(replica) &&
+        !knows_event_above(replica, series->term.lease - COUNTER_LEASE_STEP / 2)) {
+        return false;
+    }
     for (uint32_t i = 0; !is_due && i < replica->members.count; i++) {
         const struct member *member = &replica->members.members[i];
         if (member_is_active_node(member) && member->actor != replica->actor &&

@@ -225,6 +225,29 @@ START_TEST(promises_stay_below_the_open_slot_and_the_lease)
 }
 END_TEST
 
+START_TEST(a_large_cluster_renews_its_lease_for_events_and_not_for_ticks)
+{
+    fixture_open();
+    fixture_lead();
+    const uint64_t counter = fixture.term.lease + 5;
+    for (uint16_t actor = 4; actor <= 9; actor++) {
+        fixture_tell_member((struct member_event){.kind = MEMBER_ADMITTED, .actor = actor});
+        const struct promise promise = {.actor = actor, .counter = counter};
+        fixture_send(2, (struct peer_message){PEER_PROMISES, .promises = {&promise, 1}});
+    }
+    (void)promise_up_to(counter);
+    fixture_run(100);
+    ck_assert(fixture_status().may_propose);
+    const struct note_entry entry = {.actor = 4, .counter = counter};
+    fixture_send(2, (struct peer_message){PEER_NOTE, .note = {.entries = &entry, .count = 1}});
+    fixture_run(100);
+    fixture_finish_round();
+    fixture_finish_round();
+    ck_assert_uint_gt(fixture.term.lease, counter);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(the_next_term_begins_above_the_lease)
 {
     fixture_open();
@@ -552,6 +575,7 @@ int main(void)
                    0, 2);
     suite_add(suite, a_candidate_asks_for_the_accepted_slot_again_only_if_its_request_was_dropped);
     suite_add(suite, promises_stay_below_the_open_slot_and_the_lease);
+    suite_add(suite, a_large_cluster_renews_its_lease_for_events_and_not_for_ticks);
     suite_add(suite, the_next_term_begins_above_the_lease);
     suite_add_loop(suite, a_later_term_of_another_leader_ends_the_term_before_the_head_moves, 0, 2);
     suite_add(suite, a_changed_incarnation_is_replaced_and_ends_the_term);
