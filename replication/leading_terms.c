@@ -98,6 +98,7 @@ bool leading_needs_term(struct replica *replica, struct term_event *term_out)
     }
     *term_out = series->term;
     term_out->leader = replica->actor;
+    term_out->is_unused = series->term.is_unused && state->head == series->term.id.counter;
     if (is_review) {
         term_out->voters = wanted_voters(replica);
         state->review_at = instant_add(replica->now, duration_ms(REVIEW_MS));

@@ -111,7 +111,7 @@ enum replica_event_kind {
     REPLICA_TERM_EVENT,   // `term`
     REPLICA_VOTED,        // REPLICA_VOTE is done: `result`, 0 or an error
     REPLICA_PROPOSE,      // the leader begins a round: `slot`, or NULL (series_status.h)
-    REPLICA_WANT_SERIES,  // a client waits for a series
+    REPLICA_WANT_SERIES,  // a client waits for a series, or for its leader
     REPLICA_MAKE_WAY,     // the leader has no open request; see series_status.should_make_way
     REPLICA_LOG_STATE,    // `log`; repeated while a series is open
     REPLICA_RESOLVED,     // `resolved`; repeated, also if nothing has changed

@@ -212,19 +212,32 @@ static void take_head(struct replica *replica, uint64_t counter, const struct ha
     }
 }
 
+static bool is_unused_at_all_links(const struct replica *replica)
+{
+    bool is_unused = series_is_unused(replica);
+    for (uint32_t i = 0; is_unused && i < replica->links_count; i++) {
+        is_unused = version_vector_get(&replica->links[i].held, replica->series.open) <=
+                    series_head(replica);
+    }
+    return is_unused;
+}
+
 // Whether this voter, alone or with retired voters, is a majority. A node may not know that it is
 // retired, so they could still be acknowledging numbered events that no remaining member has.
+// For an unused series that would be its very first events, and one --force accepts that risk.
 static bool may_vote_unseen(const struct replica *replica, uint16_t actor)
 {
     const struct voters *voters = &replica->series.term.voters;
     if (replica->series.open == 0 || !voters_find(voters, actor)) {
         return false;
     }
+    const bool is_unused = is_unused_at_all_links(replica);
     uint32_t unasked = 0;
     for (uint32_t i = 0; i < voters->count; i++) {
         const struct member *member =
             membership_of_actor(&replica->members, voters->items[i].actor);
-        unasked += voters->items[i].actor == actor || (member && member->is_retired);
+        unasked += voters->items[i].actor == actor ||
+                   (member && member->is_retired && !(is_unused && member->is_forced));
     }
     return unasked >= voters_majority(voters);
 }
@@ -300,13 +313,15 @@ void retiring_seal_series(struct replica *replica, uint16_t actor)
 
 // A round of fences waits for every member, so retiring an absent member goes before a round that
 // no command has opened: that of a series, of a member that leaves, or of a former actor.
+// No client waits for the seal of an unused series, so any retirement goes before that.
 static void postpone_for(struct replica *replica, const struct member *member)
 {
     const struct retirement *retirement = &replica->retiring.retirement;
+    bool is_idle_seal = retirement->actor == replica->series.open && series_is_unused(replica);
     if (retirement->is_open && !retirement->is_written && retirement->command == 0 && member &&
         member->actor != retirement->actor && member_is_active_node(member) &&
-        !link_of_node(replica, &member->node)) {
-        give_up(replica, "an absent member is retired first");
+        (is_idle_seal || !link_of_node(replica, &member->node))) {
+        give_up(replica, "another member is retired first");
     }
 }
 

@@ -153,7 +153,8 @@ static uint16_t find_needed_voter(const struct replica *replica)
 {
     const struct round *round = &replica->retiring.agreement.round;
     const struct voters *voters = &replica->series.term.voters;
-    if (replica->series.open == 0 || !voters_find(voters, round->actor)) {
+    if (replica->series.open == 0 || series_is_unused(replica) ||
+        !voters_find(voters, round->actor)) {
         return 0;
     }
     bool is_subject_able = round->actor == replica->actor;

@@ -329,6 +329,7 @@ static void watch_for_leader(struct replica *replica)
     struct series_state *series = &replica->series;
     if (!misses_leader(replica)) {
         series->leaderless_since = INSTANT_NEVER;
+        series->is_awaited = false;
         alarm_clear(&replica->alarms, ALARM_NO_LEADER, 0);
         return;
     }
@@ -337,6 +338,9 @@ static void watch_for_leader(struct replica *replica)
         instant_add(series->leaderless_since, duration_ms(NO_LEADER_ALARM_MS));
     if (!instant_reached(alarm_at, replica->now)) {
         series->due = instant_earlier(series->due, alarm_at);
+        return;
+    }
+    if (series_is_unused(replica) && !series->is_awaited) {
         return;
     }
     struct reason why;

@@ -1,5 +1,6 @@
 // How a series is admitted: a member whose clients want one asks every other member for consent,
-// and the members that answer first become the voters.
+// and the members that answer first become the voters. Three or more members do not wait for a
+// client, because one of them may be down by then. Their series is marked as unused.
 //
 // Two members cannot both succeed, because each asks the other, and a member that is admitting
 // refuses; the one with the higher actor gives up. So consents need not be durable: after a crash,
@@ -7,12 +8,25 @@
 // members that it began with, because a retired member may have written an admission before.
 
 #include "proto/model/numbered.h"
+#include "replication/links_state.h"
 #include "replication/replica_state.h"
 
-enum { WANTED_MS = 4000, RETRY_MS_MIN = 30, RETRY_MS_SPREAD = 100 };
+enum {
+    WANTED_MS = 4000,
+    RETRY_MS_MIN = 30,
+    RETRY_MS_SPREAD = 100,
+    CHOOSING_MEMBERS_MIN = 3,  // fewer have no majority without one, and a founder must stay unused
+    CHOOSE_PAUSE_MS = 50,      // more after each attempt
+    CHOOSE_ATTEMPTS_MAX = 200, // the pause then stays the same
+    CHOOSE_OTHERS_MS = 1000,   // for which the member with the lowest actor goes first
+};
 
 void series_want(struct replica *replica)
 {
+    if (replica->series.open != 0) {
+        replica->series.is_awaited = true;
+        return;
+    }
     replica->series.admission.wanted_until =
         instant_add(replica->now, replica_timeout(replica, WANTED_MS));
 }
@@ -133,13 +147,80 @@ void series_ask_consent(struct replica *replica, struct link *link, const struct
     answer_send(replica, link, &answer);
 }
 
+// --- Choosing without a client -----------------------------------------------------------------
+
+static bool is_wanted_by_client(const struct replica *replica)
+{
+    return !instant_reached(replica->series.admission.wanted_until, replica->now);
+}
+
+// The last release would raise alarms for an unused series. A full member could not store the
+// admission, and stable order would wait for a leader that the others may be unable to elect.
+static bool suits_unused_series(const struct link *link)
+{
+    return (link->abilities & PEER_KNOWS_UNUSED_SERIES) && !(link->note_flags & NOTE_CANNOT_STORE);
+}
+
+// The time for which this node lets others go first; negative if it is not to choose. In a large
+// cluster an attempt dials all members, so only one member makes it.
+static int64_t choosing_wait_ms(const struct replica *replica)
+{
+    const struct series_state *series = &replica->series;
+    if (series->open != 0 || replica->links_count == 0 || series->log.is_full ||
+        series->log.is_stopping || log_has_backlog(&series->log) ||
+        membership_active_count(&replica->members) < CHOOSING_MEMBERS_MIN) {
+        return -1;
+    }
+    const bool is_mesh = !is_large(replica);
+    int64_t ms = 0;
+    for (uint32_t i = 0; ms >= 0 && i < replica->members.count; i++) {
+        const struct member *member = &replica->members.members[i];
+        if (!member_is_active_node(member) || member->actor == replica->actor) {
+            continue;
+        }
+        const struct link *link = link_of_node(replica, &member->node);
+        if (link ? !suits_unused_series(link) : is_mesh) {
+            ms = -1;
+        } else if (member->actor < replica->actor) {
+            ms = is_mesh ? CHOOSE_OTHERS_MS : -1;
+        }
+    }
+    return ms;
+}
+
+// Whether an attempt is to begin or to go on.
+static bool pace_choosing(struct replica *replica)
+{
+    struct series_admission *admission = &replica->series.admission;
+    const struct round *round = &admission->round;
+    int64_t wait_ms = choosing_wait_ms(replica);
+    if (wait_ms < 0) {
+        admission->attempts = 0;
+        return false;
+    }
+    bool is_first = admission->attempts == 0;
+    bool is_due =
+        !is_first && !round->is_open && instant_reached(admission->choose_at, replica->now);
+    if (is_first || (is_due && admission->attempts < CHOOSE_ATTEMPTS_MAX)) {
+        admission->attempts++;
+    }
+    if (is_first || is_due || round->is_open) {
+        int64_t pause_ms = wait_ms + (int64_t)admission->attempts * CHOOSE_PAUSE_MS;
+        admission->choose_at = instant_add(replica->now, duration_ms(pause_ms));
+    }
+    replica->series.due = admission->choose_at;
+    struct instant ends_at = instant_add(round->since, replica_timeout(replica, WANTED_MS));
+    return round->is_open ? !instant_reached(ends_at, replica->now) : is_due;
+}
+
 // --- Asking ------------------------------------------------------------------------------------
 
 void series_consent_answered(struct replica *replica, const struct link *link,
                              const struct ask *ask, const struct peer_answer *answer)
 {
     struct series_admission *admission = &replica->series.admission;
-    bool is_consent = answer->result == ANSWER_OK && answer->counter != 0 && link->actor != 0;
+    bool is_consent = answer->result == ANSWER_OK && answer->counter != 0 && link->actor != 0 &&
+                      (is_wanted_by_client(replica) || suits_unused_series(link));
     if (!round_answered(&admission->round, ask, is_consent) || admission->is_written) {
         return;
     }
@@ -190,7 +271,8 @@ static void write_admission(struct replica *replica)
         .node = admission->round.node,
         .by = replica->config.node,
         .is_series = true,
-        .term = {.voters = admission->voters,
+        .term = {.is_unused = !is_wanted_by_client(replica),
+                 .voters = admission->voters,
                  .previous = previous ? previous->actor : 0,
                  .previous_seal = previous ? previous->seal : 0},
     };
@@ -209,8 +291,11 @@ void series_admitting_step(struct replica *replica)
 {
     struct series_state *series = &replica->series;
     struct series_admission *admission = &series->admission;
-    bool is_wanted = !instant_reached(admission->wanted_until, replica->now);
-    if (admission->is_written || (!is_wanted && !admission->round.is_open)) {
+    if (admission->is_written) {
+        return;
+    }
+    bool is_wanted = is_wanted_by_client(replica) || pace_choosing(replica);
+    if (!is_wanted && !admission->round.is_open) {
         return;
     }
     if (!is_wanted ||

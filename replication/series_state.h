@@ -130,7 +130,9 @@ struct leading_state {
 struct series_admission {
     struct instant wanted_until;
     struct instant retry_at;
-    struct round round; // open: this node is admitting a series
+    struct instant choose_at; // the next attempt without a client, if `attempts` is not 0
+    uint32_t attempts;        // since all members are connected, including the next one
+    struct round round;       // open: this node is admitting a series
     bool is_written;
     uint64_t members_version;
     struct voters voters;
@@ -153,6 +155,7 @@ struct series_state {
     bool is_pushed;                  // slots arrive by ACCEPT, so the series is not pulled
     struct instant doomed_since;     // a series needs a seal; INSTANT_NEVER: none does
     struct instant leaderless_since; // INSTANT_NEVER: no leader is missed
+    bool is_awaited;                 // a client has waited for a leader since then
     struct instant compare_at;       // not before; heartbeats bring the steps
     struct instant due;
     struct proposal sent; // the slot that the actions of the last step point into
@@ -181,6 +184,9 @@ uint64_t series_head(const struct replica *replica); // of the open series, in t
 bool series_has_leftovers(const struct replica *replica);
 // Whether the open series is the only unsealed one, and the log has all earlier ones.
 bool series_is_usable(const struct replica *replica);
+// Whether the members chose the open series by themselves, and this node's log has only TERMs of
+// it.
+bool series_is_unused(const struct replica *replica);
 // Returns the link to that member, or NULL if it is not linked or has sent no status.
 struct link *series_link(const struct replica *replica, uint16_t actor);
 // Whether a link's node has been heard lately, and can vote in the open series.

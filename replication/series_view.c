@@ -35,6 +35,13 @@ bool series_is_usable(const struct replica *replica)
            strand_limit(replica, series->open, LIMIT_FORKED) == UINT64_MAX;
 }
 
+bool series_is_unused(const struct replica *replica)
+{
+    const struct series_state *series = &replica->series;
+    return series->term.is_unused && series->term.id.actor == series->open &&
+           series_head(replica) <= series->term.id.counter;
+}
+
 struct link *series_link(const struct replica *replica, uint16_t actor)
 {
     struct link *link = link_of_actor(replica, actor);

@@ -222,15 +222,15 @@ static int print_no_voters(struct output *output, const struct cluster_table *ta
     for (size_t i = 0; i < table->members_count; i++) {
         members += table->members[i].state != WEIR_MEMBER_RETIRED;
     }
-    const char *advice =
-        "           (until then, timers, keys, numbered events and Redis writes fail if\n"
-        "           any member is down. To choose them, run this while all are up:\n"
-        "           weir consume -n /setup --linearizable)\n";
-    return output_text(output, "Voters:    none chosen yet\n%s", members > 1 ? advice : "");
+    const char *remark =
+        "           (they are chosen once all members are connected, upgraded and have disk\n"
+        "           space. Until then, timers, keys, numbered events and Redis writes fail\n"
+        "           if any member is down)\n";
+    return output_text(output, "Voters:    none chosen yet\n%s", members > 2 ? remark : "");
 }
 
-// A node without a cluster has no format yet, and there are no voters before the first request that
-// needs a majority.
+// A node without a cluster has no format yet, and one or two members have no voters before the
+// first request that needs a majority.
 static int print_numbering(struct output *output, const struct cluster_table *table)
 {
     const struct weir_cluster_status *cluster = table->status;

@@ -198,7 +198,7 @@ struct weir_cluster_status {
     struct weir_bytes text; // for people: what an action did, or what VERIFY found
     uint32_t format;        // 1, or 2 with numbered events
     uint16_t leader;        // the actor that numbers events; 0: this node knows none
-    const uint16_t *voters; // their actors; none before the first numbered produce
+    const uint16_t *voters; // their actors; none until they are chosen
     size_t voters_count;
     uint64_t checksum; // VERIFY: equal on nodes with equal logs
     // Why numbered produces and linearizable reads fail at this node. Empty: they have a leader or

@@ -53,6 +53,8 @@ enum peer_ability {
     PEER_READS_NEXT_FORMAT = 1 << 18, // FORMAT_NEXT
     // CAUSES concerns only the strand of the next message, and the node knows SHOWN.
     PEER_CAUSES_BY_STRAND = 1 << 19,
+    // An unused series raises no alarm at the node, and does not hinder its retirements.
+    PEER_KNOWS_UNUSED_SERIES = 1 << 20,
 };
 
 // The highest format of a cluster that a node with these abilities reads.

@@ -1,5 +1,6 @@
 // A TERM is big-endian: version 1, number of voters 1, leader 2, lease 8, previous series 2, its
-// seal 8, then for each voter its actor 2 and its incarnation 8.
+// seal 8, then for each voter its actor 2 and its incarnation 8. A byte of flags follows if any is
+// set. The last release ignores it, and writes none.
 
 #include "proto/model/series_event.h"
 
@@ -7,7 +8,7 @@
 
 #include "proto/base/limits.h"
 
-enum { LAYOUT_VERSION = 1, FIXED_LENGTH = 22, VOTER_LENGTH = 10 };
+enum { LAYOUT_VERSION = 1, FIXED_LENGTH = 22, VOTER_LENGTH = 10, FLAG_UNUSED = 1 };
 
 const struct voter *voters_find(const struct voters *voters, uint16_t actor)
 {
@@ -50,8 +51,8 @@ bool voters_equal(const struct voters *a, const struct voters *b)
 int term_event_encode(const struct term_event *event, struct buffer *out)
 {
     assert(event->voters.count >= 1 && event->voters.count <= VOTERS_MAX);
-    uint8_t bytes[FIXED_LENGTH + VOTERS_MAX * VOTER_LENGTH] = {LAYOUT_VERSION,
-                                                               (uint8_t)event->voters.count};
+    uint8_t bytes[FIXED_LENGTH + VOTERS_MAX * VOTER_LENGTH + 1] = {LAYOUT_VERSION,
+                                                                   (uint8_t)event->voters.count};
     store_be16(bytes + 2, event->leader);
     store_be64(bytes + 4, event->lease);
     store_be16(bytes + 12, event->previous);
@@ -60,6 +61,9 @@ int term_event_encode(const struct term_event *event, struct buffer *out)
     for (uint32_t i = 0; i < event->voters.count; i++, length += VOTER_LENGTH) {
         store_be16(bytes + length, event->voters.items[i].actor);
         store_be64(bytes + length + 2, event->voters.items[i].incarnation);
+    }
+    if (event->is_unused) {
+        bytes[length++] = FLAG_UNUSED;
     }
     return buffer_append(out, bytes_of(bytes, length));
 }
@@ -91,6 +95,8 @@ int term_event_decode(struct bytes data, struct term_event *event_out)
             return ERR_INVALID;
         }
     }
+    size_t flags_at = FIXED_LENGTH + count * VOTER_LENGTH;
+    event.is_unused = data.length > flags_at && (data.data[flags_at] & FLAG_UNUSED) != 0;
     *event_out = event;
     return 0;
 }

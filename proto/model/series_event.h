@@ -44,6 +44,7 @@ static inline bool ballot_equal(struct ballot a, struct ballot b)
 struct term_event {
     struct event_id id; // of the event itself, so its actor is the series; not encoded
     uint16_t leader;
+    bool is_unused; // no client asked for the series, and it has only TERMs up to here
     uint64_t lease; // the leader promises no counter above this
     struct voters voters;
     uint16_t previous; // the last series with events before this one; 0: none

@@ -230,7 +230,7 @@ bool cluster_is_lag_unknown(const struct cluster *cluster, const struct replica_
     return is_mesh(cluster) || replica_links(cluster->replica, links) == 0;
 }
 
-// A cluster has no leader before its first numbered produce, which needs every member.
+// A cluster has no leader before it has chosen its voters, which needs every member.
 void cluster_find_why_no_leader(const struct cluster *cluster, struct reason *why_out)
 {
     struct series_status series;

@@ -50,6 +50,9 @@ void cluster_router_hand_over(struct cluster *cluster)
     // Slow disks delay all members alike, and requests get more time for them.
     current.view.backlog = current.series.has_slow_voters ? (struct router_backlog){0}
                                                           : cluster_backlog_for_router(cluster);
+    if (current.series.phase == SERIES_LEADERLESS) {
+        cluster_want_series(cluster); // even an unused series now needs the alarm no_leader
+    }
     if (current.series.phase != SERIES_ABSENT) {
         router_hand_over(cluster->router, &current.view);
     } else if (router_wants_series(cluster->router, &current.view.backlog)) {

@@ -209,6 +209,7 @@ static void send_hello(struct peer *peer)
                 .version_min = PEER_VERSION_MIN,
                 .version_max = PEER_VERSION_MAX,
                 .abilities = format_gate_abilities(cluster) | PEER_CAUSES_BY_STRAND |
+                             PEER_KNOWS_UNUSED_SERIES |
                              (peer->has_tls ? (uint32_t)PEER_ENCRYPTS : 0),
                 .server_version = bytes_of_text("weir " WEIR_VERSION),
                 .cluster_name = bytes_of_text(identity->cluster_name),

@@ -86,6 +86,7 @@ integration_tests = {
     'backlog': 600,
     'causal_order': 300,
     'cut_off_readers': 240,
+    'first_voters': 300,
     'foreign_cluster': 120,
     'full_member': 240,
     'full_voters': 300,

@@ -143,12 +143,22 @@ def a_write_that_meets_the_full_disks_does_not_leave_later_ones_in_doubt(folder)
 
 
 @test
-def the_first_numbered_produce_names_the_full_voters(folder):
+def stable_order_goes_on_while_the_status_names_the_full_voters(folder):
     with Cluster(folder, 3) as cluster:
         cluster.wait_equal()
         for number in (2, 3):
             restart_with(cluster[number], FULL)
-        wait_for_refusal(cluster[1], "free the full disk of actor 2 or 3")
+        wait_for_cause(cluster[1], "free the full disk of actor 2 or 3")
+        cluster[1].produce("/plain", "x")
+        wait_until(lambda: cluster[1].events("--order", "stable"), "stable order", 30)
+
+
+@test
+def the_first_numbered_produce_names_the_full_voter(folder):
+    with Cluster(folder, 2) as cluster:
+        cluster.wait_equal()
+        restart_with(cluster[2], FULL)
+        wait_for_refusal(cluster[1], "free the full disk of actor 2")
 
 
 # --- New nodes -----------------------------------------------------------------------------------

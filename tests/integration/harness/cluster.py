@@ -9,7 +9,7 @@ import socket
 import uuid as uuids
 
 from harness.fault_proxy import FaultProxy
-from harness.weir_test import Failure, Server, expect, wait_until
+from harness.weir_test import SERVER, Failure, Server, expect, wait_until
 
 
 def secret_env(folder):
@@ -91,6 +91,17 @@ def wait_for_one_cluster(*nodes, seconds=30):
     nodes[-1].weir("cluster", "verify", "--wait", "20s", seconds=40)
 
 
+def wait_for_voters(*nodes, seconds=30):
+    """These members, at least three, have as many voters as they can, and a leader."""
+
+    def are_chosen():
+        said = [node.cluster_status() for node in nodes]
+        is_complete = all(len(status["voters"]) == min(len(nodes), 5) for status in said)
+        return is_complete and sum(bool(status["leader"]) for status in said) >= min(len(nodes), 5)
+
+    wait_until(are_chosen, f"the voters of {len(nodes)} members", seconds)
+
+
 class Node(Member):
     """A server that is dialled at a port of the proxy. Known to tests by its number, from 1."""
 
@@ -159,6 +170,9 @@ class Cluster:
         for node in self.nodes.values():
             node.start()
         self.wait_ready()
+        nodes = self.running()
+        if len(nodes) >= 3 and all(node.program == SERVER for node in nodes):
+            wait_for_voters(*nodes)  # or their events would arrive at some moment of the test
 
     def add(self, number, *options):
         """One more node, not started."""

@@ -148,7 +148,7 @@ class BankRun:
     def __init__(self, cluster: Cluster, seed: int, say: Log) -> None:
         self.cluster, self.say = cluster, say
         self.bank = Bank(cluster.folder, [node.port for node in cluster.nodes.values()])
-        succeed(self.bank.run(0))  # the first numbered produce needs every node
+        succeed(self.bank.run(0))
         self.faults = BankFaults(cluster, self.bank, seed, self.log)
         self.readers = [Reader(node.port) for node in cluster.nodes.values()]
         self.checker = self.bank.audit()

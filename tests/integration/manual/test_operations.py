@@ -77,7 +77,7 @@ def a_cluster_is_started_extended_and_reduced_by_the_commands_of_the_page(folder
         nodes = start(machines, starts)
         wait_until(lambda: all_are_equal(machines["a"], 2), "a cluster of three", 60)
         for command, expected in examples_in(section("install.md", "A first cluster")):
-            expect_printed(command, machines["a"].run(command).stdout.rstrip("\n"), expected)
+            wait_until(partial(prints, machines["a"], command, expected), command, 60)
         first, second, third = sorted("abc", key=lambda name: actor_of(machines[name]))
         for command, expected in examples("operations.md"):
             wait_until(partial(prints, machines[first], command, expected), command, 60)
@@ -92,21 +92,6 @@ def a_cluster_is_started_extended_and_reduced_by_the_commands_of_the_page(folder
         machines[third].run("rm -r /var/lib/weir/weir-data")
         start(machines, [line for line in starts if line.endswith(third)])
         wait_until(lambda: all_are_equal(machines[first], 2), "a replacement of the same name", 60)
-
-
-@test
-def after_the_step_that_the_status_advises_a_first_timer_needs_only_a_majority(folder: str) -> None:
-    command, _ = examples_in(section("install.md", "A first cluster"))[0]
-    with Cluster(folder, 3) as cluster:
-        cluster[1].produce("/plain", "x")
-        events = cluster[1].events()
-        status = cluster[1].weir("cluster", "status").stdout
-        expect("Voters:    none chosen yet" in status and command in status, "no advice", status)
-        cluster[1].weir(*shlex.split(command)[1:])
-        expect_equal(cluster[1].events(), events, "events")
-        expect("none chosen" not in cluster[1].weir("cluster", "status").stdout, "it still advises")
-        cluster[1].kill()
-        cluster[2].produce("/later", "x", options=("--delay", "1h", "--timeout", "60s"))
 
 
 @test

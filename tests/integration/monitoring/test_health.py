@@ -90,9 +90,7 @@ def the_health_and_the_lag_of_a_stalled_member_are_unknown(folder):
         expect("down  unknown" in text, "the lag seems to be known", text)
         seen = wait_for(node, {'weir_member_lag_seconds{member="2"}': 0})
         expect('weir_member_lag_seconds{member="3"}' not in seen, "the lag has a sample")
-        status = node.cluster_status()
-        expect_equal(status["unavailable"], NO_LEADER, "before the first numbered produce")
-        expect("actor 3 cannot be reached" in status["why_no_leader"], "the cause", status)
+        wait_until(lambda: node.cluster_status()["unavailable"] == [], "a leader without it", 30)
         cluster[3].thaw()
         wait_for_codes(node, 3, [])
         wait_until(lambda: row_of(node, 3)["lag_ms"] == 0, "a known lag", 30)
@@ -183,9 +181,15 @@ def a_member_that_was_reverted_to_an_earlier_run_is_named(folder):
 @slow_test
 def members_that_both_wait_for_the_first_voters_blame_the_missing_member(folder):
     with Cluster(folder, 3) as cluster:
+        restart_with(cluster[3], FULL)  # so no new voters are chosen after the seal
+        wait_for_codes(cluster[1], 3, ["disk_full"])
+        wait_for_codes(cluster[2], 3, ["disk_full"])
+        cluster[1].weir("cluster", "retire", "60001", "--yes", seconds=60)
         cluster[3].kill()
-        for actor in (1, 2):
-            wait_until(lambda a=actor: cluster[a].cluster_status()["why_no_leader"], "the loss")
+        for node in (cluster[1], cluster[2]):
+            cause = "actor 3 cannot be reached"
+            wait_until(lambda n=node, c=cause: c in n.cluster_status()["why_no_leader"], cause)
+            expect_equal(node.cluster_status()["unavailable"], NO_LEADER, "without voters")
 
         def produce(actor):
             words = ("produce", "-n", "/a", "-d", "x", "--key", "k", "--timeout", "8s")

@@ -259,7 +259,7 @@ def run_application(folder: str, seed: int, seconds: int, say: Log, kills: bool 
         cluster[1].weir("retention", "set", "/app/logs/**", "--events", str(LOG_EVENTS), "--yes")
         with Weir(*application.urls) as weir:
             weir.subscribe("jobs", "/app/jobs/*")
-            weir.produce("/app/start", expect=0)  # the first numbered produce needs every node
+            weir.produce("/app/start", expect=0)
         cluster.wait_equal()
         handler = NoticeHandler(application.errors)
         logging.getLogger("weir").addHandler(handler)

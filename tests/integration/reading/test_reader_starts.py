@@ -288,12 +288,12 @@ def only_a_connected_member_can_refute_a_start(folder: str) -> None:
         expect_equal(node.weir(*words).stderr, "", "remarks on a start that a member has reached")
         release_events(cluster)
         cluster.wait_equal()
-        ahead = ("--from", "@900000.1")
+        ahead = ("--from", "@9000000000.1")
         expect_refusal(node, "only reached", "create", "mail", *MAIL, *ahead)
         cluster[1].stop()
         said = node.weir("subscriptions", "create", "mail", *MAIL, *ahead, seconds=SECONDS)
         expect(UNCHECKED in said.stderr, "the warning", said)
-        answer = post(node, "/subscriptions/mail/reset?from=900000.1", status=200)
+        answer = post(node, "/subscriptions/mail/reset?from=9000000000.1", status=200)
         expect(UNCHECKED.encode() in answer.body, "the warning over HTTP", answer)
 
 

@@ -117,12 +117,18 @@ def a_lagging_node_knows_the_first_key_of_a_cluster(folder):
     def exists(cluster):
         cluster.wait_equal()
         expect_equal(ask(cluster[3], "EXISTS", "a"), 0)
-        expect(not cluster[3].cluster_status()["voters"], "a read has made the nodes vote")
         delay_links_to(cluster, cluster[3], 0.15)
         add(cluster[1], "a")
         return ask(cluster[3], "EXISTS", "a")
 
     expect_in_a_new_cluster(folder, exists)
+
+
+@test
+def a_read_does_not_make_two_members_choose_voters(folder):
+    with Cluster(folder, 2) as cluster:
+        expect_equal(ask(cluster[2], "EXISTS", "a"), 0)
+        expect_equal(cluster[2].cluster_status()["voters"], [], "voters")
 
 
 @test

@@ -6,7 +6,11 @@
 #include "server/cluster/cluster_state.h"
 #include "server/session/node.h"
 #include "tests/simulation/checks/checks.h"
+#include "tests/simulation/faults/admin.h"
 #include "tests/simulation/harness/machine.h"
+#include "tests/simulation/harness/world_run.h"
+
+enum { VOTERS_MS = 20000, POLL_MS = 20 };
 
 bool check_is_only_member(const struct world *world, const struct machine *machine)
 {
@@ -78,5 +82,38 @@ void check_availability(struct world *world)
     }
     if (world->trial) {
         check_is_available(world->trial);
+    }
+}
+
+// NULL: there is none.
+static const struct machine *find_without_voters(const struct world *world)
+{
+    const struct machine *found = NULL;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        if (!machine->is_up || !atomic_load(&machine->node->view.may_produce)) {
+            return NULL; // it cannot consent; check_availability judges that
+        }
+        const struct replica *replica = machine->service->cluster->replica;
+        if (replica_active_count(replica) >= 3 && replica->series.open == 0) {
+            found = machine;
+        }
+    }
+    return found;
+}
+
+static bool have_voters(struct world *world)
+{
+    return admin_is_retiring_any(world->admin) || !find_without_voters(world);
+}
+
+void check_voters_are_chosen(struct world *world)
+{
+    if (world_pass_until(world, have_voters, VOTERS_MS, POLL_MS) < 0 && !world->violation.check) {
+        const struct machine *machine = find_without_voters(world);
+        struct reason why = {0};
+        replica_series_why_not(machine->service->cluster->replica, &why);
+        world_violation(world, "availability", "m%u knows no voters %d ms after all was healed: %s",
+                        machine->index, VOTERS_MS, why.text);
     }
 }

@@ -76,6 +76,8 @@ bool check_is_without_member(struct world *world);
 // Availability: every member takes events, and has no alarm of a copy or a fork. So does a backup
 // that is tried.
 void check_availability(struct world *world);
+// Waits until three or more members have chosen voters, although no client may have asked.
+void check_voters_are_chosen(struct world *world);
 
 // Redundancy: how many events came to machines, and how many of them for nothing, since the start.
 struct copies {

@@ -323,6 +323,7 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
     if (!come_to_order(world) || !restart_for_voters(world)) {
         return false;
     }
+    check_voters_are_chosen(world);
     check_numbered_is_available(world);
     if (!timers_await_firings(world) || !converge(world, &again_ms)) {
         return false;

@@ -154,13 +154,17 @@ static void tell_series(void)
 {
     const struct voters voters = {
         {{1, fixture.incarnation}, {2, INCARNATION_2}, {3, INCARNATION_3}}, 3};
-    fixture_tell_member((struct member_event){
-        .kind = MEMBER_ADMITTED, .actor = SERIES, .is_series = true, .term = {.voters = voters}});
+    fixture_tell_member(
+        (struct member_event){.kind = MEMBER_ADMITTED,
+                              .actor = SERIES,
+                              .is_series = true,
+                              .term = {.voters = voters, .is_unused = fixture.is_unused}});
 }
 
-static void link_up(uint16_t actor)
+void fixture_link_up(uint16_t actor, uint32_t abilities)
 {
-    const struct peer_hello hello = {.cluster = CLUSTER,
+    const struct peer_hello hello = {.abilities = abilities,
+                                     .cluster = CLUSTER,
                                      .node = node_of(actor),
                                      .actor = actor,
                                      .run_number = 1,
@@ -198,8 +202,8 @@ static void start(bool is_restored)
         fixture_step((struct replica_event){.kind = REPLICA_TERM_EVENT, .term = fixture.term});
     }
     fixture_step((struct replica_event){.kind = REPLICA_START});
-    link_up(2);
-    link_up(3);
+    fixture_link_up(2, 0);
+    fixture_link_up(3, 0);
     fixture_run(20);
 }
 
@@ -209,14 +213,25 @@ void fixture_open_without_series(void)
     start(false);
 }
 
-void fixture_open(void)
+static void open_series(bool is_unused)
 {
     fixture_open_without_series();
+    fixture.is_unused = is_unused;
     const struct peer_ask ask = {.kind = ASK_SERIES, .actor = SERIES, .counter = 3 << 16};
     fixture_send(2, (struct peer_message){.kind = PEER_ASK, .ask = ask});
     ck_assert_int_eq(fixture.answer[2].result, ANSWER_OK);
     fixture.incarnation = fixture.answer[2].counter;
     tell_series();
+}
+
+void fixture_open(void)
+{
+    open_series(false);
+}
+
+void fixture_open_unused(void)
+{
+    open_series(true);
 }
 
 void fixture_restart(bool is_restored)

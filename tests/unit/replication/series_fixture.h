@@ -12,6 +12,7 @@ struct series_fixture {
     uint64_t incarnation;
     struct duration start_wait;
     bool is_silent[4]; // by actor: it sends no heartbeats
+    bool is_unused;    // no client has asked for the series
 
     // the disk
     struct buffer record;
@@ -37,6 +38,7 @@ extern struct series_fixture fixture;
 
 void fixture_open_without_series(void);
 void fixture_open(void);
+void fixture_open_unused(void);
 void fixture_restart(bool is_restored);
 void fixture_close(void);
 
@@ -44,6 +46,7 @@ void fixture_step(struct replica_event event);
 void fixture_run(int64_t ms);
 void fixture_finish_write(int result);
 void fixture_tell_member(struct member_event event);
+void fixture_link_up(uint16_t actor, uint32_t abilities); // the first links have no abilities
 
 void fixture_send(uint16_t from, struct peer_message message);
 void fixture_send_voting(uint16_t from, struct peer_voting voting);

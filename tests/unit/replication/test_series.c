@@ -31,6 +31,7 @@ START_TEST(a_series_needs_the_consent_of_every_member)
     ck_assert_ptr_nonnull(strstr(why.text, "actor 3"));
     consent(3, INCARNATION_3);
     ck_assert(fixture.written.is_series && fixture.written.actor == SERIES);
+    ck_assert(!fixture.written.term.is_unused);
     ck_assert_uint_eq(fixture.written.term.voters.count, 3);
     ck_assert_uint_eq(voters_find(&fixture.written.term.voters, 3)->incarnation, INCARNATION_3);
     fixture_close();
@@ -78,6 +79,101 @@ START_TEST(a_member_that_has_consented_expects_a_leader_for_a_while)
     ck_assert(replica_series_has_majority(fixture.replica));
     fixture_run(5000);
     ck_assert(!replica_series_has_majority(fixture.replica));
+    fixture_close();
+}
+END_TEST
+
+static void cut(uint16_t actor)
+{
+    fixture_step((struct replica_event){.kind = REPLICA_LINK_DOWN, .link_down = {.id = actor}});
+}
+
+static void connect_as_new_version(uint16_t actor)
+{
+    cut(actor);
+    fixture_link_up(actor, PEER_KNOWS_UNUSED_SERIES);
+}
+
+START_TEST(three_connected_members_choose_voters_without_a_client)
+{
+    fixture_open_without_series();
+    connect_as_new_version(2);
+    connect_as_new_version(3);
+    fixture_run(200);
+    consent(2, INCARNATION_2);
+    consent(3, INCARNATION_3);
+    ck_assert(fixture.written.is_series && fixture.written.term.is_unused);
+    ck_assert_uint_eq(fixture.written.term.voters.count, 3);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(no_voters_are_chosen_unless_three_members_are_ready)
+{
+    enum { ABSENT, OLD, FULL, RETIRED };
+    fixture_open_without_series();
+    connect_as_new_version(2);
+    if (_i != OLD) {
+        connect_as_new_version(3);
+    }
+    if (_i == ABSENT) {
+        cut(3);
+    } else if (_i == FULL) {
+        fixture_send(3, (struct peer_message){PEER_NOTE, .note = {.flags = NOTE_CANNOT_STORE}});
+    } else if (_i == RETIRED) {
+        fixture_tell_member((struct member_event){.kind = MEMBER_RETIRED, .actor = 3});
+    }
+    fixture_run(10000);
+    ck_assert_int_ne(fixture.ask[2].kind, ASK_SERIES);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_refused_choice_is_repeated_at_a_falling_rate)
+{
+    fixture_open_without_series();
+    connect_as_new_version(2);
+    connect_as_new_version(3);
+    uint32_t rounds = 0;
+    for (int ms = 0; ms < 60000; ms += 10) {
+        fixture.ask[2] = (struct peer_ask){0};
+        fixture_run(10);
+        if (fixture.ask[2].kind == ASK_SERIES) {
+            const struct peer_answer no = {.token = fixture.ask[2].token, .result = ANSWER_REFUSED};
+            fixture_send(2, (struct peer_message){PEER_ANSWER, .answer = no});
+            const struct peer_answer yes = {.token = fixture.ask[3].token, .counter = 1};
+            fixture_send(3, (struct peer_message){PEER_ANSWER, .answer = yes});
+            rounds++;
+        }
+    }
+    ck_assert(rounds > 10 && rounds < 60);
+    fixture_close();
+}
+END_TEST
+
+static void store_numbered_event(void)
+{
+    struct proposal slot = fixture_slot(NULL, fixture_status().counter + 1);
+    fixture_step((struct replica_event){.kind = REPLICA_PROPOSE, .slot = slot.block});
+    fixture_finish_round();
+    fixture_step((struct replica_event){.kind = REPLICA_PROPOSE});
+    fixture_finish_round();
+    ck_assert_uint_eq(fixture.head.last, slot.last);
+    proposal_clear(&slot);
+}
+
+START_TEST(a_series_is_unused_until_its_first_numbered_event)
+{
+    fixture_open_unused();
+    fixture_lead();
+    fixture_restart(false);
+    fixture_lead();
+    ck_assert(series_is_unused(fixture.replica));
+    store_numbered_event();
+    ck_assert(!series_is_unused(fixture.replica));
+    fixture_restart(false);
+    fixture_lead();
+    ck_assert(!series_is_unused(fixture.replica));
     fixture_close();
 }
 END_TEST
@@ -166,6 +262,71 @@ START_TEST(a_voter_that_has_a_majority_with_retired_voters_is_retired_only_by_fo
     retire_absent(2, _i == 0);
     ck_assert(fixture.written.kind == MEMBER_RETIRED && fixture.written.actor == 2);
     ck_assert_int_eq(fixture.written.is_forced, _i == 0);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(of_two_dead_voters_of_an_unused_series_only_the_first_needs_force)
+{
+    enum { UNUSED, USED, FIRST_NOT_FORCED };
+    fixture_open_unused();
+    fixture_lead();
+    if (_i == USED) {
+        store_numbered_event();
+    }
+    if (_i != FIRST_NOT_FORCED) {
+        cut(2);
+    }
+    retire_absent(3, _i != FIRST_NOT_FORCED);
+    ck_assert_int_eq(fixture.written.actor, 3);
+    fixture_tell_member(fixture.written);
+    retire_absent(2, false);
+    ck_assert_int_eq(fixture.written.actor, _i == UNUSED ? 2 : 0);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(a_voter_needs_force_while_a_linked_node_holds_more_of_an_unused_series)
+{
+    fixture_open_unused();
+    fixture_tell_member(
+        (struct member_event){.kind = MEMBER_RETIRED, .actor = 3, .is_forced = true});
+    ck_assert_uint_eq(retiring_optional_actor(fixture.replica, 2), 2);
+    const struct note_entry entry = {.actor = SERIES, .counter = 50};
+    fixture_send(2, (struct peer_message){PEER_NOTE, .note = {.entries = &entry, .count = 1}});
+    ck_assert_uint_eq(retiring_optional_actor(fixture.replica, 2), 0);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(an_unused_series_needs_no_voter_to_stay)
+{
+    const struct replica_command command = {.token = 1, .kind = COMMAND_RETIRE, .actor = 3};
+    (_i == 0 ? fixture_open : fixture_open_unused)();
+    fixture_send(2, (struct peer_message){PEER_NOTE, .note = {.flags = NOTE_CANNOT_STORE}});
+    fixture_step((struct replica_event){.kind = REPLICA_COMMAND, .command = command});
+    for (uint16_t actor = 2; actor <= 3; actor++) {
+        const struct peer_answer answer = {.token = fixture.ask[actor].token};
+        fixture_send(actor, (struct peer_message){PEER_ANSWER, .answer = answer});
+    }
+    fixture_run(100);
+    ck_assert_int_eq(retiring_is_fenced(fixture.replica, 3), _i == 1);
+    fixture_close();
+}
+END_TEST
+
+START_TEST(the_seal_of_an_unused_series_gives_way_to_a_retirement)
+{
+    const struct replica_command command = {
+        .token = 1, .kind = COMMAND_RETIRE, .actor = 2, .is_forced = true};
+    (_i == 0 ? fixture_open : fixture_open_unused)();
+    fixture_send_status(2, INCARNATION_2 + 1, (struct ballot){0});
+    fixture_send_status(3, INCARNATION_3 + 1, (struct ballot){0});
+    fixture_run(1000);
+    ck_assert(fixture.ask[2].kind == ASK_FENCE && fixture.ask[2].actor == SERIES);
+    fixture_step((struct replica_event){.kind = REPLICA_COMMAND, .command = command});
+    ck_assert_int_eq(fixture.answered, _i == 0 ? ERR_BUSY : 0);
+    ck_assert_int_eq(retiring_is_fenced(fixture.replica, 2), _i == 1);
     fixture_close();
 }
 END_TEST
@@ -300,6 +461,26 @@ START_TEST(a_minute_without_a_leader_raises_an_alarm)
 }
 END_TEST
 
+START_TEST(an_unused_series_lacks_its_leader_without_an_alarm_until_a_client_waits)
+{
+    fixture_open_unused();
+    fixture_run(NO_LEADER_ALARM_MS + 1000);
+    const struct note_entry newer_term = {.actor = SERIES, .counter = 50};
+    fixture_send(3, (struct peer_message){PEER_NOTE, .note = {.entries = &newer_term, .count = 1}});
+    ck_assert_ptr_null(no_leader_alarm());
+    fixture_step((struct replica_event){.kind = REPLICA_WANT_SERIES});
+    fixture_run(10000);
+    ck_assert_ptr_nonnull(no_leader_alarm());
+    fixture_lead();
+    ck_assert_ptr_null(no_leader_alarm());
+    cut(2);
+    cut(3);
+    fixture_run(NO_LEADER_ALARM_MS + 1000);
+    ck_assert_ptr_null(no_leader_alarm());
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("series");
@@ -317,5 +498,14 @@ int main(void)
     suite_add_loop(suite, commands_that_could_lose_numbered_events_are_refused, 0, 2);
     suite_add_loop(suite, a_minute_without_a_leader_raises_an_alarm, 0, 3);
     suite_add(suite, a_member_that_has_consented_expects_a_leader_for_a_while);
+    suite_add(suite, three_connected_members_choose_voters_without_a_client);
+    suite_add_loop(suite, no_voters_are_chosen_unless_three_members_are_ready, 0, 4);
+    suite_add(suite, a_refused_choice_is_repeated_at_a_falling_rate);
+    suite_add(suite, a_series_is_unused_until_its_first_numbered_event);
+    suite_add(suite, a_voter_needs_force_while_a_linked_node_holds_more_of_an_unused_series);
+    suite_add(suite, an_unused_series_lacks_its_leader_without_an_alarm_until_a_client_waits);
+    suite_add_loop(suite, of_two_dead_voters_of_an_unused_series_only_the_first_needs_force, 0, 3);
+    suite_add_loop(suite, an_unused_series_needs_no_voter_to_stay, 0, 2);
+    suite_add_loop(suite, the_seal_of_an_unused_series_gives_way_to_a_retirement, 0, 2);
     return check_main(suite);
 }

@@ -128,7 +128,7 @@ static bool tells(const struct sample *sample, const char *text)
     return has_text;
 }
 
-START_TEST(a_cluster_without_voters_is_told_how_to_choose_them)
+START_TEST(a_cluster_without_voters_is_told_when_they_are_chosen)
 {
     struct sample sample;
     sample_init(&sample);
@@ -138,10 +138,10 @@ START_TEST(a_cluster_without_voters_is_told_how_to_choose_them)
     sample.members[1] = GONE;
     sample.table.members_count = 2;
     ck_assert(tells(&sample, "Format:    4\nVoters:    none chosen yet\n"));
-    ck_assert(!tells(&sample, "until then"));
     sample.members[sample.table.members_count++] = LAGGING;
-    ck_assert(tells(&sample, "Voters:    none chosen yet\n           (until then, "));
-    ck_assert(tells(&sample, "weir consume -n /setup --linearizable)\n"));
+    ck_assert(!tells(&sample, "they are chosen"));
+    sample.members[1] = LAGGING;
+    ck_assert(tells(&sample, "Voters:    none chosen yet\n           (they are chosen once all "));
     sample.status.may_produce = false;
     ck_assert(!tells(&sample, "Voters:"));
     sample.status.may_produce = true;
@@ -316,7 +316,7 @@ int main(void)
 {
     Suite *suite = suite_create("client-cli/cluster_print");
     suite_add(suite, people_see_who_lags_who_is_waited_for_and_every_alarm);
-    suite_add(suite, a_cluster_without_voters_is_told_how_to_choose_them);
+    suite_add(suite, a_cluster_without_voters_is_told_when_they_are_chosen);
     suite_add(suite, the_format_the_leader_and_the_voters_are_shown);
     suite_add(suite, people_see_that_links_are_encrypted);
     suite_add(suite, only_a_member_in_trouble_holds_the_frontier_back);
