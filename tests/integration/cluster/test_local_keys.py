@@ -14,8 +14,8 @@ def send(node, key, target="/events/a?local", data="x", status=201):
 
 
 def expect_found(answer, original):
-    found = (answer["repeated"], answer["first"], answer["last"])
-    expect_equal(found, (True, original["first"], original["last"]), "the answer to a repeat")
+    found = (answer["repeated"], answer["id"], answer.get("count"))
+    expect_equal(found, (True, original["id"], original.get("count")), "the answer to a repeat")
 
 
 @test
@@ -51,7 +51,7 @@ def simultaneous_produces_of_one_key_store_one_event(folder):
     with ThreadPoolExecutor(8) as pool:
         answers = list(pool.map(lambda n: send(server, f"k{n // 8}", data=str(n // 8)), range(400)))
     expect_equal(sorted(int(event["data"]) for event in server.events()), list(range(50)), "events")
-    expect_equal(len({answer["first"] for answer in answers}), 50, "different ids")
+    expect_equal(len({answer["id"] for answer in answers}), 50, "different ids")
     expect_equal(sum(not answer["repeated"] for answer in answers), 50, "new events")
 
 
@@ -86,12 +86,12 @@ def a_key_that_two_sides_of_a_cut_have_stored_is_counted(folder):
     with Cluster(folder, 2) as cluster:
         cluster.wait_equal()
         cluster.proxy.part([1], [2])
-        ids = {send(node, "k")["first"] for node in cluster.running()}
+        ids = {send(node, "k")["id"] for node in cluster.running()}
         cluster.proxy.heal()
         cluster.wait_equal()
         for node in cluster.running():
             wait_until(lambda n=node: scrape(n)["weir_local_keys_doubled_total"] == 1, "the count")
-            expect(send(node, "k")["first"] in ids, "the key was stored a third time")
+            expect(send(node, "k")["id"] in ids, "the key was stored a third time")
 
 
 @test
