@@ -50,9 +50,14 @@ export function closableCopy(agent, signal) {
   const [options, factory] = ["options", "factory"].map((name) =>
     agent[/** @type {any} */ (Object.getOwnPropertySymbols(agent)
       .find((symbol) => symbol.description === name))]);
-  return options && factory && typeof options.connect !== "function"
-    ? new agent.constructor({ ...options, factory, connect: { ...options.connect, signal } })
-    : agent;
+  if (!options || !factory || typeof options.connect === "function") {
+    return agent;
+  }
+  const connect = { ...options.connect, signal };
+  const copy = new agent.constructor({ ...options, factory, connect });
+  // An Agent connects again after an aborted request, and a socket ignores an earlier abort.
+  signal.addEventListener("abort", () => copy.destroy().catch(() => {}));
+  return copy;
 }
 
 /**
