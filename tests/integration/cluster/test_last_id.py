@@ -113,7 +113,7 @@ READS = ("/events/plain", "/events/plain?latest", "/namespaces")
 
 @test
 def a_read_at_another_node_sees_the_write_of_its_client(folder):
-    with Cluster(folder, 2, env={"WEIR_CLUSTER_TIMEOUT": "40s"}) as cluster:
+    with Cluster(folder, 2, env={"WEIR_CLUSTER_TIMEOUT": "20s"}) as cluster:
         cluster.proxy.rule(1, 2, delay=0.05)
         for target in READS * 3:
             last = post(cluster[1], "/events/plain?replicas=1", "x").headers[HEADER.lower()]

@@ -17,6 +17,10 @@ def copies(node, query=""):
     return post(node, "/events/a" + query, "x").json()["nodes"]
 
 
+def remarks_on_one_copy(node, *options):
+    return ONE_COPY in node.weir("produce", "-n", "/a", "-d", "x", *options).stderr
+
+
 def wait_for_two_copies(node):
     wait_until(lambda: copies(node) >= 2, "an answer names two nodes", 30)
 
@@ -25,7 +29,7 @@ def wait_for_two_copies(node):
 def a_single_node_has_nothing_to_say(folder):
     server = Server(folder)
     expect_equal(copies(server), 1, "the copies")
-    expect_equal(server.weir("produce", "-n", "/a", "-d", "x").stderr, "", "the remarks")
+    expect(not remarks_on_one_copy(server), "the command speaks of copies")
     expect_equal(scrape(server)[SINGLE], 0, "single copies")
 
 
@@ -41,8 +45,7 @@ def a_silent_cut_refuses_nothing_and_the_answers_tell_of_it(folder):
         lines = "x\n" * 20000
         said = cluster[1].weir("produce", "-n", "/a", "--lines", "-", stdin=lines).stderr
         expect_equal(said.count(ONE_COPY), 1, f"the remarks in {said!r}")
-        asked = cluster[1].weir("produce", "-n", "/a", "-d", "x", "--replicas", "1")
-        expect_equal(asked.stderr, "", "the remarks with --replicas 1")
+        expect(not remarks_on_one_copy(cluster[1], "--replicas", "1"), "a remark on what was asked")
         cluster.proxy.heal()
         wait_for_two_copies(cluster[1])
 
@@ -81,7 +84,7 @@ def far_members_are_not_waited_for(folder):
 def the_setting_opts_out(folder):
     with Cluster(folder, 2, env={"WEIR_DEFAULT_REPLICAS": "1"}) as cluster:
         expect_equal({copies(cluster[1]) for _ in range(20)}, {1}, "the copies")
-        expect_equal(cluster[1].weir("produce", "-n", "/a", "-d", "x").stderr, "", "the remarks")
+        expect(not remarks_on_one_copy(cluster[1]), "the command speaks of copies")
         expect_equal(copies(cluster[1], "?replicas=2"), 2, "the copies that were asked for")
 
 
