@@ -23,6 +23,11 @@ info:
     request. Such a proxy should also allow and expose Weir-Last-Id, on all paths: the package
     sends that header only if /status accepts it. It should expose Weir-Warning too.
 
+    **The node.** Every answer has the node's uuid in Weir-Node. Any request may send a uuid as
+    If-Weir-Node. Another node then answers 421, and does nothing. A client learns in this way that
+    an address is a balancer. A proxy that answers preflights should expose Weir-Node, and allow
+    If-Weir-Node and Weir-Tag.
+
     **Other If- headers** get 501, and nothing is stored. A GET accepts those that the full answer
     satisfies: If-Modified-Since, If-Range, `If-Match: *`, and If-None-Match with entity tags.
 
@@ -53,6 +58,7 @@ paths:
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/data"
         - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/lastId"
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
         - {name: follow, in: query, description: Go on with new events., schema: {type: boolean}}
@@ -223,7 +229,9 @@ paths:
           schema: {type: string, examples: ["2026-11-21T10:00:00Z"]}
         - name: replicas
           in: query
-          description: Wait until this many nodes have the events.
+          description: >-
+            Wait until this many nodes have the events. Without it, a plain produce waits for a
+            second node while a nearby member keeps up, and gets 201 with one copy too.
           schema: {type: integer, minimum: 1, maximum: 16}
         - name: expect
           in: query
@@ -235,7 +243,7 @@ paths:
 
             A request with expect, an idempotency key or a producer needs a majority of the nodes,
             and never falls back to a plain produce. Its events go to one namespace, and replicas is
-            refused.
+            refused. A key with local needs no majority.
           schema: {type: string, pattern: "^(any|none|exists|[0-9]+)$", examples: [any]}
         - name: reply
           in: query
@@ -246,8 +254,28 @@ paths:
             the right to consume there, or nothing is stored. The body must be one event, and
             replicas is refused. The reply is sandboxed and has its content type, as with raw. After
             timeout (5s) the status is 504, with Weir-Parent. The request is stored after 502 and
-            504 too. A repeat with the same Idempotency-Key gets the reply to the first request.
+            504 too. A repeat with the same Idempotency-Key or Weir-Tag gets the reply to the first
+            request.
           schema: {type: string, examples: [/replies]}
+        - name: local
+          in: query
+          description: >-
+            Make Idempotency-Key, or the header that key-header names, a local key. The node stores
+            the events unless it has that key in their namespace, whichever node stored it. This
+            needs no majority, but two nodes both store a key if neither has the other's event yet.
+            It goes with replicas and ttl, but not with expect, delay, at or a producer. A local key
+            never matches another key. A cluster below format 5 answers 501.
+          schema: {type: boolean}
+        - name: repeat
+          in: query
+          description: >-
+            Required exactly if the attempt in Weir-Tag is above the first. It has the milliseconds
+            since the first attempt was sent. Then come the uuids of up to four nodes that may have
+            stored an earlier attempt, each after a dot. Without any, the node asks all members.
+          schema:
+            type: string
+            pattern: "^[0-9]+(\\.[0-9a-f-]{36}){0,4}$"
+            examples: [1500.20212223-2425-2627-2829-2a2b2c2d2e2f]
         - name: once
           in: query
           description: >-
@@ -294,6 +322,27 @@ paths:
             encodings get 501.
           schema: {type: string, enum: [gzip, x-gzip]}
         - $ref: "#/components/parameters/lastId"
+        - name: Weir-Tag
+          in: header
+          description: |-
+            LANE.FIRST.ATTEMPT names this attempt, so that the produce can be repeated and is stored
+            once. LANE is 32 random hexadecimal digits, and has one produce under way at a time.
+            ATTEMPT rises with each request on the lane, from 1 to 2^53 - 1. FIRST is the ATTEMPT of
+            this produce's first request. docs/protocol.md has the rules for lanes, under "Tags".
+
+            Repeat the same request after unknown_outcome, out_of_reach, a proxy's 5xx or no answer.
+            Any other refusal of a repeat leaves the earlier attempts in doubt. Send tags only to an
+            address whose answers have Weir-Node. A request that needs a majority ignores its tag.
+          schema:
+            type: string
+            pattern: "^[^.]{32}\\.[0-9]+\\.[0-9]+$"
+            examples: [707172737475767778797a7b7c7d7e7f.5.5]
+        - name: If-Weir-Node
+          in: header
+          description: >-
+            The node that a repeat would name for this attempt. Another node answers 421, and stores
+            nothing. Behind a balancer, leave it out, and name no nodes in repeat.
+          schema: {type: string, format: uuid}
         - name: Idempotency-Key
           in: header
           description: >-
@@ -343,8 +392,8 @@ paths:
             Weir-Id: &reply_id {description: The reply., schema: {$ref: "#/components/schemas/Id"}}
             Weir-Last-Id: &last_id
               description: >-
-                The last event of this write and its cluster, as ID@CLUSTER, for the next write. Of
-                two values from one cluster, keep the greater string.
+                The last event of this write and its cluster, as ID@CLUSTER, for the next write or
+                read. Of two values from one cluster, keep the greater string.
               schema: {type: string}
             Weir-Parent: &request_id
               description: The request that the reply answers.
@@ -356,6 +405,9 @@ paths:
           description: The events are on disk.
           headers: &written
             Weir-Last-Id: *last_id
+            Weir-Node:
+              description: The node that has answered. Every answer has this header.
+              schema: {type: string, format: uuid}
             Weir-Warning:
               description: >-
                 The timers are set, but will be late: a due time was raised by over a minute, or
@@ -528,6 +580,7 @@ paths:
           description: The most timers in this page; 100 by default.
           schema: {type: integer, minimum: 1, maximum: 1000}
         - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/lastId"
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
       responses:
@@ -551,6 +604,7 @@ paths:
       description: A token that may only produce to its namespace gets no data and no attributes.
       parameters:
         - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/lastId"
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
       responses:
@@ -593,6 +647,7 @@ paths:
         - {name: raw, in: query, description: Send only the data., schema: {type: boolean}}
         - $ref: "#/components/parameters/data"
         - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/lastId"
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
       responses:
@@ -646,6 +701,7 @@ paths:
           schema: {type: string, examples: [/food]}
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/lastId"
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
       responses:
@@ -680,6 +736,7 @@ paths:
           schema: {type: string, examples: [/games]}
         - $ref: "#/components/parameters/limit"
         - $ref: "#/components/parameters/linearizable"
+        - $ref: "#/components/parameters/lastId"
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"
       responses:
@@ -1486,10 +1543,11 @@ components:
       name: Weir-Last-Id
       in: header
       description: >-
-        This header from the answer to your previous write, at any node. The new events get higher
-        ids. A node that lacks that write first waits for it, for a quarter of cluster_timeout at
-        most. It ignores an empty value, an implausible counter, and the id of another cluster,
-        also of the one from which it was restored. A malformed value gets 400.
+        This header from the answer to your previous write, at any node. New events get higher ids,
+        and a read sees that write. A node that lacks it first waits, for a quarter of
+        cluster_timeout at most, and then goes on without it. It ignores an empty value, and the id
+        of another cluster, also of the one from which it was restored. A write ignores an
+        implausible counter too. A malformed value gets 400.
       schema:
         type: string
         examples: ["0000000000000000104500002@00010203-0405-0607-0809-0a0b0c0d0e0f"]
@@ -1638,6 +1696,7 @@ components:
         | 413 | `too_large` | send less at once |
         | 415 | `wrong_type` | send the file itself, not a form; send CloudEvents as JSON, and text as UTF-8 |
         | 421 | `wrong_cluster` | the node belongs to another cluster: use another address |
+        | 421 | `wrong_node` | this is not the node that If-Weir-Node names: behind a balancer, leave that header out. Nothing was done |
         | 431 | `head_too_large` | send shorter headers |
         | 501 | `not_implemented`, `unsupported` | do without it. Nothing was stored |
         | 501 | `needs_upgrade` | upgrade the cluster's format. Nothing was stored |
@@ -1645,7 +1704,9 @@ components:
         | 503 | `busy`, `timeout`, `shutting_down`, `not_member` | try again, or use another node |
         | 504 | `no_reply` | the event is stored, but no reply came in time, or the node had to stop waiting |
         | 507 | `disk_full` | use another node |
-        | 520 | `unknown_outcome` | the event may have been stored: send it again with the same idempotency key, or look first |
+        | 520 | `unknown_outcome` | the event may have been stored: repeat it with its tag or idempotency key, or look first |
+        | 520 | `out_of_reach` | this repeat has stored nothing, and a node that may have an earlier attempt did not tell: repeat it again, best at another address |
+        | 520 | `unsettled` | this attempt has stored nothing, and no repeat will find out whether another has: look first |
         | 500 | others | see the node's log |
       content: {application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}}
     Subscription:
@@ -1796,10 +1857,14 @@ components:
         id: *id_or_null
         cursor: *cursor
         count: *integer
-        nodes: {type: integer, format: int64, description: "With replicas, the nodes that have the events."}
+        nodes: {type: integer, format: int64, description: "Of a plain produce, how many nodes are known to have the events."}
         number: *integer
         timestamp: *timestamp
-        repeated: {type: boolean, description: An earlier request has stored the events.}
+        repeated:
+          type: boolean
+          description: >-
+            An earlier request or attempt has stored the events. A plain produce has this field only
+            with Weir-Tag or local.
         timer: {type: string, description: "With delay or at, the id of the first timer."}
         due: &due {type: string, format: date-time, description: Of the timers; absent in a repeat.}
         cancelled: {type: boolean, description: "Only in a repeat, and only if true: that timer never fires."}

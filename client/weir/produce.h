@@ -14,16 +14,18 @@
 // `connect_timeout_ms`.
 //
 // A program that must never lose an event, and prefers to store some twice, sets `repeats` in its
-// options. Then such requests are sent as new ones, in their order, and their results have
-// `may_be_doubled`. If a node cannot accept events now, or is busy, the client uses the next one,
-// or tries again after a pause: `retries` is for this alone. A node with a full disk is left too,
-// once for each address. If an event is refused all the same, those waiting behind it end with the
-// same error, so that the program can continue from there.
+// options. Requests that would end as unknown are then sent as new ones, in their order, and their
+// results have `may_be_doubled`. While no node answers, the repeats go on beyond the 10 s. If a
+// node cannot accept events now, or is busy, the client uses the next one, or tries again after a
+// pause: `retries` is for this alone. A node with a full disk is left too, once for each address.
+// If an event is refused all the same, those waiting behind it end with the same error, so that the
+// program can continue from there.
 //
 // A produce with conditions (`expect`, `key` or `producer`) goes through the cluster's leader,
 // needs a majority, and is stored once. Each call is a request of its own, and many may be under
 // way. The client gives it a random key if it has no key or producer. Unless the client never
 // reconnects, it sends unfinished ones again by itself, in their order, until `timeout_ms` is over.
+// With `is_local`, a produce with a key is a plain produce instead.
 #pragma once
 
 #include "client.h"
@@ -79,8 +81,9 @@ struct weir_produced {
     uint64_t epoch;        // if has_sequence: the producer's epoch in this namespace,
     uint64_t sequence;     // and the last sequence stored in that epoch
     uint32_t stored_count; // equals `count`, unless a repeated request had other events
-    bool is_repeat;  // an earlier request or attempt stored the events, and this is its result.
-                     // `first` is zeros if a repeated sequence is too old to be found
+    bool is_repeat;  // an earlier request or attempt stored the events, and this is its result;
+                     // also of a plain produce. `first` is zeros if a repeated sequence is too old
+                     // to be found
     bool is_too_low; // CONFLICT: the expected version is below `version`; otherwise it is too high
     bool has_sequence;
 
@@ -106,7 +109,8 @@ struct weir_produced {
     const struct weir_part_result *repeated_parts;
     bool is_cancelled; // a repeat: the timer `first` was cancelled, so its event never appears
 
-    bool has_one_copy; // by default, and in a cluster: no nearby member has confirmed a second copy
+    // Of a plain produce.
+    bool has_one_copy;   // `replicas` was 0, and no other member has confirmed the second copy
     bool may_be_doubled; // with `repeats`: an unanswered attempt may have stored the events too
 };
 
@@ -136,7 +140,7 @@ struct weir_produce_options {
     uint32_t after_timeout_ms;     // 0: the node's default (1 s)
     uint32_t replicas; // answer once this many nodes have stored it durably; at most 16. 0: two,
                        // while a nearby member keeps up
-    uint32_t replicas_timeout_ms; // answer after this time in any case; 0: 5 s
+    uint32_t replicas_timeout_ms; // with `replicas`: answer after this time in any case; 0: 5 s
 
     // Conditions. The events must have one namespace, at most 62 attributes each, and at most
     // 14 MiB together. `replicas` must be 0.
@@ -169,7 +173,8 @@ struct weir_produce_options {
 
     // With `key`: the connected node alone decides, and stores the events unless it has that key.
     // This needs no majority, and allows `replicas`, but no other condition and no timer. The
-    // limits of conditions apply. The result has `is_repeat` and `stored_count`.
+    // limits of conditions apply. The result has `is_repeat` and `stored_count`, or
+    // WEIR_ERR_UNSUPPORTED if the node or the cluster's format needs an upgrade.
     uint64_t is_local; // 0 or 1
 };
 

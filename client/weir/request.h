@@ -4,6 +4,9 @@
 // (WEIR_NOTICE_RESULT) unless it is waited for. Results arrive in any order. No connection is
 // needed yet, and if one is lost, requests that only read are sent to the next node. An action on
 // the cluster is meant for the connected node, and is never repeated.
+//
+// After a change of node, the first read or subscription waits until that node has this client's
+// last write. After a quarter of the node's `cluster_timeout`, it is served without that write.
 #pragma once
 
 #include "client.h"

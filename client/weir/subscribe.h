@@ -4,6 +4,8 @@
 // survives lost connections and changes of node. The library grants the node credit as the program
 // takes notices: a program that takes none receives no more than credit_bytes, and the node keeps
 // nothing for it except its position.
+//
+// At a new node, a subscription first waits briefly for this client's last write (weir/request.h).
 #pragma once
 
 #include "client.h"

@@ -14,6 +14,8 @@ from harness.weir_test import ROOT, SLOWNESS, Server, expect, expect_equal, main
 SOURCES = os.path.join(ROOT, "server/frontend/http")
 METHODS = ("get", "post", "put", "patch", "delete", "head", "options")
 DOCUMENT = {"Accept": "application/json"}
+LANE = "70" * 16
+OTHER_NODE = "20212223-2425-2627-2829-2a2b2c2d2e2f"
 TYPES = {
     "object": (dict,),
     "array": (list,),
@@ -166,7 +168,8 @@ def try_parameters(server, method, path, operation, samples):
             query.setdefault("connections", "9")
         elif path.startswith("/tokens/") and method != "DELETE":
             query.setdefault(*(("expires", "1d") if "expiry" in path else ("consume", "/a")))
-        answer = send(server, method, f"{target}?{urlencode(query)}", body)
+        headers = {"Weir-Tag": f"{LANE}.1.2"} if name == "repeat" else {}
+        answer = send(server, method, f"{target}?{urlencode(query)}", body, headers)
         return answer.json()["detail"] if answer.status == 400 else ""
 
     ignores_unknown = not answer_to("never-known")
@@ -247,6 +250,12 @@ class CheckedClient:
         if status < 400:
             self.succeeded.add(key)
         self.faults += self.compare(answer, self.operations[key]["responses"], " ".join(key))
+        described = parameters_in("header", self.operations[key])
+        for name in headers.keys() & {"Weir-Tag", "Weir-Last-Id", "If-Weir-Node"}:
+            if name in described:
+                self.faults += mismatches(headers[name], described[name], name)
+            else:
+                self.faults.append(f"add the header {name} to {method} {key[1]}")
         return answer
 
     @staticmethod
@@ -257,6 +266,10 @@ class CheckedClient:
             return
         if not answer.body:
             return
+        if answer.status >= 400:
+            name = answer.json()["type"].removeprefix("urn:weir:")
+            if not re.search(rf"\| [\d, ]*{answer.status}.*`{name}`", response["description"]):
+                yield f"add {answer.status} {name} to the table of the response Problem"
         content = response.get("content", {})
         media_type = answer.headers["content-type"].split(";")[0]
         if media_type not in content and "*/*" not in content:
@@ -295,6 +308,22 @@ def produce_and_read(call):
     call("GET", f"/event/{first['id']}?raw")
     call("GET", "/events?nothing", status=400)
     return first
+
+
+def repeat_produces(call):
+    stored = call("POST", "/events/once", "x", {"Weir-Tag": f"{LANE}.1.1"}, 201)
+    node = stored.headers["weir-node"]
+    repeat = {"Weir-Tag": f"{LANE}.1.2", "If-Weir-Node": node}
+    found = call("POST", f"/events/once?repeat=5.{node}", "x", repeat, 201).json()
+    expect_equal((found["id"], found["repeated"], found["nodes"]), (stored.json()["id"], True, 1))
+    call("POST", "/events/once", "x", {"If-Weir-Node": OTHER_NODE}, 421)
+    call("POST", f"/events/once?repeat=5.{OTHER_NODE}", "x", {"Weir-Tag": f"{LANE}.3.4"}, 520)
+    for is_repeat in (False, True):
+        keyed = call("POST", "/events/once?local", "x", {"Idempotency-Key": "k"}, 201)
+        expect_equal(keyed.json()["repeated"], is_repeat)
+    last_id = {"Weir-Last-Id": stored.headers["weir-last-id"]}
+    for path in ("/events/once", f"/event/{found['id']}", "/timers", "/namespaces/total"):
+        call("GET", path, headers=last_id)
 
 
 def use_timers(call):
@@ -371,6 +400,7 @@ def real_answers_match_their_descriptions(folder):
     call = CheckedClient(server, server.weir("access", "add", "a", "--admin", "-q").stdout.strip())
     server.weir("retention", "set", "/logs/**", "--age", "1d", "--yes")
     first = produce_and_read(call)
+    repeat_produces(call)
     use_timers(call)
     work(call)
     manage(call)

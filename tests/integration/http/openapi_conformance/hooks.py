@@ -43,6 +43,9 @@ OTHER_RULES = (
     "say where to start: from=",
     "the namespace is at version 0",
     "safe-points: read forwards, and accept application/x-ndjson",
+    "local: it needs a key",
+    "repeat: give it exactly if",
+    "two rising numbers from 1",
 )
 
 serials = itertools.count()
