@@ -3,6 +3,7 @@
 #pragma once
 
 #include <stdatomic.h>
+#include <stdbool.h>
 
 #include "proto/base/err.h"
 #include "proto/base/limits.h"

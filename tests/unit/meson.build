@@ -225,6 +225,7 @@ unit_tests += {
       'kept_counts',
       'log_commit',
       'log_cut',
+      'log_tags',
       'log_damage',
       'log_failing_reads',
       'log_holes',
@@ -445,6 +446,7 @@ unit_tests += {
       'cluster/reissue',
       'cluster/send_window',
       'cluster/spare',
+      'cluster/step_watch',
       'durable/forwards',
     ],
     'sources': files(

@@ -486,7 +486,7 @@ START_TEST(of_unanswered_transactions_only_trims_without_events_are_not_sent_aga
         take_id();
     }
     struct outgoing *outgoing;
-    produces_lost(&cluster.weir->produces, UINT64_MAX, "lost");
+    produces_lost(&cluster.weir->produces, UINT64_MAX, "lost", (struct instant){0});
     for (uint64_t ticket = 2; (outgoing = produces_queued(&cluster.weir->produces)); ticket++) {
         ck_assert_uint_eq(outgoing->ticket_first, ticket);
         ck_assert(outgoing->conditional->is_unknown == (ticket == 3));

@@ -55,7 +55,7 @@ struct hand {
     struct version_vector ahead; // what the hand may say that it holds
     struct heard heard[HEARD_MAX];
     unsigned heard_count;
-    unsigned kinds[PEER_SHOWN + 1]; // of all messages that it has heard
+    unsigned kinds[PEER_TAG_ANSWER + 1]; // of all messages that it has heard
     struct said said[SAID_MAX];
     unsigned said_count;
     struct buffer stream;

@@ -253,6 +253,8 @@ static void assert_same_produce_request(const struct request *a, const struct re
     ck_assert_uint_eq(a->produce.replicas_timeout_ms, b->produce.replicas_timeout_ms);
     assert_same_last_id(&a->produce.last_id, &b->produce.last_id);
     ck_assert(a->produce.is_separate == b->produce.is_separate);
+    ck_assert_mem_eq(&a->produce.tag, &b->produce.tag, sizeof a->produce.tag);
+    assert_same_bytes(a->produce.local_key, b->produce.local_key);
 }
 
 static void assert_same_cluster_request(const struct request *a, const struct request *b)
@@ -399,6 +401,8 @@ static void assert_same_fields(const struct request *a, const struct request *b)
 {
     switch (a->kind) {
     case REQUEST_PING:
+        assert_same_last_id(&a->ping.last_id, &b->ping.last_id);
+        return;
     case REQUEST_BARRIER:
     case REQUEST_STOP:
     case REQUEST_STATUS:
@@ -484,6 +488,7 @@ static void assert_same_hello(const struct reply_hello *a, const struct reply_he
     assert_same_bytes(a->cluster, b->cluster);
     assert_same_bytes(a->node, b->node);
     ck_assert_uint_eq(a->data_bytes_max, b->data_bytes_max);
+    assert_same_bytes(a->lane_seed, b->lane_seed);
     assert_same_bytes(a->formers, b->formers);
     ck_assert(a->may_lack_formers == b->may_lack_formers);
     ck_assert(a->formers.length == 0 || a->restore_counter == b->restore_counter);

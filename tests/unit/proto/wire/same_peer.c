@@ -200,6 +200,20 @@ static void assert_same_of_series(const struct peer_message *a, const struct pee
     }
 }
 
+static void assert_same_of_tags(const struct peer_message *a, const struct peer_message *b)
+{
+    if (a->kind == PEER_TAG) {
+        ck_assert_uint_eq(a->tag.token, b->tag.token);
+        ck_assert_mem_eq(&a->tag.attempt, &b->tag.attempt, sizeof a->tag.attempt);
+        ck_assert_uint_eq(a->tag.age_ms, b->tag.age_ms);
+        ck_assert_uint_eq(a->tag.digest, b->tag.digest);
+        return;
+    }
+    ck_assert_uint_eq(a->tag_answer.token, b->tag_answer.token);
+    ck_assert_int_eq(a->tag_answer.verdict, b->tag_answer.verdict);
+    ck_assert_int_eq(event_id_compare(a->tag_answer.first, b->tag_answer.first), 0);
+}
+
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)
 {
     ck_assert_int_eq(a->kind, b->kind);
@@ -261,6 +275,10 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
         return;
     case PEER_POLICIES:
         assert_same_policies(&a->policies, &b->policies);
+        return;
+    case PEER_TAG:
+    case PEER_TAG_ANSWER:
+        assert_same_of_tags(a, b);
         return;
     case PEER_SHOWN:
         assert_same_shown(&a->shown, &b->shown);

@@ -249,6 +249,28 @@ static struct last_id last_id(struct sample *sample)
     return last;
 }
 
+struct lane_attempt sample_attempt(struct sample *sample)
+{
+    struct lane_attempt attempt = {.first = 1 + number(sample, 62)};
+    attempt.number = attempt.first + (toss(sample) ? number(sample, 62) : 0);
+    store_be64(attempt.lane.bytes, number(sample, 64));
+    store_be64(attempt.lane.bytes + 8, number(sample, 64));
+    return attempt;
+}
+
+static struct produce_tag tag(struct sample *sample)
+{
+    struct produce_tag result = {.attempt = sample_attempt(sample)};
+    if (lane_attempt_is_repeat(&result.attempt)) {
+        result.age_ms = number32(sample);
+        result.nodes_count = (uint32_t)random_below(&sample->random, REPEAT_NODES_MAX + 1);
+    }
+    for (uint32_t i = 0; i < result.nodes_count; i++) {
+        store_be64(result.nodes[i].bytes + 8, number(sample, 64));
+    }
+    return result;
+}
+
 static void sample_produce(struct sample *sample, struct request_produce *produce)
 {
     *produce = (struct request_produce){
@@ -259,6 +281,8 @@ static void sample_produce(struct sample *sample, struct request_produce *produc
         .replicas_timeout_ms = toss(sample) ? number32(sample) : 0,
         .last_id = last_id(sample),
         .is_separate = toss(sample),
+        .tag = toss(sample) ? tag(sample) : (struct produce_tag){0},
+        .local_key = toss(sample) ? bytes_up_to(sample, 255) : (struct bytes){0},
     };
 }
 
@@ -457,6 +481,8 @@ static void sample_fields(struct sample *sample, struct request *request_out)
 {
     switch (request_out->kind) {
     case REQUEST_PING:
+        request_out->ping.last_id = last_id(sample);
+        return;
     case REQUEST_BARRIER:
     case REQUEST_STOP:
     case REQUEST_STATUS:

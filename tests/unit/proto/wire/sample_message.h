@@ -30,6 +30,7 @@ void assert_same_request(const struct request *a, const struct request *b);
 void assert_same_reply(const struct reply *a, const struct reply *b);
 
 // Parts that the messages between members have too.
+struct lane_attempt sample_attempt(struct sample *sample);
 void sample_conditions(struct sample *sample, struct produce_conditions *conditions);
 void sample_verdict(struct sample *sample, struct produce_verdict *verdict);
 void assert_same_conditions(const struct produce_conditions *a, const struct produce_conditions *b);

@@ -8,10 +8,11 @@
 #include "proto/base/limits.h"
 
 const enum peer_message_kind PEER_KINDS[] = {
-    PEER_HELLO,    PEER_PROOF,   PEER_NOTE,      PEER_PROMISES,    PEER_MEMBERS, PEER_PULL,
-    PEER_UNPULL,   PEER_CREDIT,  PEER_CHUNKS,    PEER_HEARTBEAT,   PEER_ASK,     PEER_ANSWER,
-    PEER_REFUSE,   PEER_FORWARD, PEER_FORWARDED, PEER_FORWARD_END, PEER_LOST,    PEER_VOTING,
-    PEER_NUMBERED, PEER_JUDGED,  PEER_REMOVALS,  PEER_POLICIES,    PEER_CAUSES,  PEER_SHOWN,
+    PEER_HELLO,    PEER_PROOF,      PEER_NOTE,      PEER_PROMISES,    PEER_MEMBERS, PEER_PULL,
+    PEER_UNPULL,   PEER_CREDIT,     PEER_CHUNKS,    PEER_HEARTBEAT,   PEER_ASK,     PEER_ANSWER,
+    PEER_REFUSE,   PEER_FORWARD,    PEER_FORWARDED, PEER_FORWARD_END, PEER_LOST,    PEER_VOTING,
+    PEER_NUMBERED, PEER_JUDGED,     PEER_REMOVALS,  PEER_POLICIES,    PEER_CAUSES,  PEER_SHOWN,
+    PEER_TAG,      PEER_TAG_ANSWER,
 };
 const size_t PEER_KINDS_COUNT = sizeof PEER_KINDS / sizeof PEER_KINDS[0];
 
@@ -294,6 +295,26 @@ static void sample_of_series(struct sample *sample, struct peer_message *message
     }
 }
 
+static void sample_of_tags(struct sample *sample, struct peer_message *message_out)
+{
+    if (message_out->kind == PEER_TAG) {
+        message_out->tag = (struct peer_tag){
+            .token = number(sample, 32),
+            .attempt = sample_attempt(sample),
+            .age_ms = (uint32_t)number(sample, 32),
+            .digest = number(sample, 64),
+        };
+        return;
+    }
+    struct peer_tag_answer *answer = &message_out->tag_answer;
+    answer->token = number(sample, 32);
+    answer->verdict = (enum tag_verdict)number(sample, 2);
+    if (answer->verdict == TAG_FOUND) {
+        answer->first.counter = 1 + number(sample, 60);
+        answer->first.actor = (uint16_t)(1 + number(sample, 15));
+    }
+}
+
 void sample_peer(struct sample *sample, enum peer_message_kind kind,
                  struct peer_message *message_out)
 {
@@ -353,6 +374,10 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
         return;
     case PEER_POLICIES:
         sample_policies(sample, &message_out->policies);
+        return;
+    case PEER_TAG:
+    case PEER_TAG_ANSWER:
+        sample_of_tags(sample, message_out);
         return;
     case PEER_SHOWN:
         message_out->shown.asks = number(sample, 1) != 0;

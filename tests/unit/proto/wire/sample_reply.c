@@ -22,6 +22,7 @@ static struct reply_hello reply_hello(struct sample *sample)
         .cluster = keep(sample, 16),
         .node = keep(sample, 16),
         .data_bytes_max = number(sample, 64),
+        .lane_seed = keep(sample, 16 * number(sample, 1)),
     };
 }
 
