@@ -11,6 +11,7 @@ from harness.certificates import Authority
 from harness.cluster import Cluster
 from harness.http_front import HttpFront, Seen
 from harness.http_requests import ask
+from harness.package_callers import callers_of, expect_stored, failures, outcomes, start
 from harness.package_client import (
     COMPILED,
     MOMENT,
@@ -38,42 +39,6 @@ from harness.weir_test import (
 )
 
 TLS = "https://127.0.0.1"
-Callers = list[list[dict]]
-
-
-def callers_of(count: int, events: int) -> Callers:
-    return [
-        [{"namespace": f"/many/{caller}", "data": f"{caller}.{n}"} for n in range(events)]
-        for caller in range(count)
-    ]
-
-
-def start(client: Client, callers: Callers) -> None:
-    client.send("produce_many", callers=callers).take("item")
-
-
-def outcomes(client: Client, callers: Callers) -> list[tuple[dict, dict]]:
-    """Returns each event of `produce_many` with its result."""
-    results = zip(callers, client.take("ok"), strict=True)
-    return [pair for events, each in results for pair in zip(events, each, strict=True)]
-
-
-def expect_stored(node: Server, pairs: list[tuple[dict, dict]]) -> None:
-    """Each success is stored under its id, in its caller's order. No refusal is, nothing twice."""
-    stored = {event["id"]: event["data"] for event in node.events("-n", "/many/*")}
-    expect_equal(len(set(stored.values())), len(stored), "the number of different events")
-    last: dict[str, str] = {}
-    for event, result in pairs:
-        if "id" in result:
-            expect_equal(stored.get(result["id"]), event["data"], f"the event of {result}")
-            expect(result["id"] > last.get(event["namespace"], ""), "a wrong order", event)
-            last[event["namespace"]] = result["id"]
-        elif result.get("error", "UnknownOutcome") != "UnknownOutcome":
-            expect(event["data"] not in stored.values(), "a refused event is stored", event, result)
-
-
-def failures(pairs: list[tuple[dict, dict]]) -> list[dict]:
-    return [result for _, result in pairs if "id" not in result]
 
 
 @scenario
@@ -408,7 +373,7 @@ def fails_only_the_caller_whose_event_is_refused(folder: str, package: str) -> N
 
 
 @scenario
-def never_repeats_a_shared_request_whose_answer_is_lost(folder: str, package: str) -> None:
+def repeats_a_shared_request_whose_answer_is_lost(folder: str, package: str) -> None:
     node = Server(folder)
     cut: list[Seen] = []
 
@@ -422,7 +387,8 @@ def never_repeats_a_shared_request_whose_answer_is_lost(folder: str, package: st
         front.latency, front.cuts = 0.02, cuts
         start(client := Client(package, front), callers)
         pairs = outcomes(client, callers)
-    expect_equal({each["error"] for each in failures(pairs)}, {"UnknownOutcome"}, "errors")
+    expect_equal(failures(pairs), [], "failures")
+    expect(any(result["repeated"] for _, result in pairs), "no caller was told of the repeat")
     expect_stored(node, pairs)
     expect_equal(len(texts(node, "/many/*")), len(pairs), "the number of events")
 

@@ -147,7 +147,7 @@ def a_worker_stays_at_the_only_node_that_knows_its_subscription(folder):
 
 
 @scenario
-def repeats_a_produce_with_a_lost_answer_only_if_that_is_safe(folder, package):
+def repeats_each_kind_of_produce_with_a_lost_answer(folder, package):
     node = Server(folder)
     with AnswerCutter(node, 0) as cutter:
         keyed = Client(package, cutter, node).ask("produce", namespace="/a", data="key", key="k")
@@ -155,7 +155,8 @@ def repeats_a_produce_with_a_lost_answer_only_if_that_is_safe(folder, package):
         numbered = Client(package, cutter, node).ask("produce", namespace="/b", data="v", expect=0)
         expect_equal(numbered["number"], 1, "number")
         client = Client(package, cutter, node)
-        client.fails("UnknownOutcome", "produce_batch", namespace="/a", data=["plain", "batch"])
+        plain = client.ask("produce_batch", namespace="/a", data=["plain", "batch"])
+        expect(plain["repeated"], "the first attempt at the batch was not stored", plain)
         client = Client(package, cutter, timeout=MOMENT)
         client.fails("UnknownOutcome", "produce", namespace="/a", data="never answered", key="n")
     expect_equal(sorted(texts(node, "/*")), ["batch", "key", "never answered", "plain", "v"])
@@ -330,26 +331,6 @@ def has_typed_errors(folder, package):
     client = Client(package, node, token=token)
     expect_equal(client.ask("produce", namespace="/a", data="2", expect=1)["number"], 2, "number")
     client.fails("Denied", "consume", patterns=["/a"], follow=True)
-
-
-@scenario
-def never_repeats_a_plain_produce_wherever_its_answer_is_cut(folder, package):
-    """Some HTTP libraries silently repeat a request that fails on a reused connection."""
-    node = Server(folder)
-    with AnswerCutter(node) as cutter:
-        client = Client(package, cutter)
-        client.ask("produce", namespace="/a", data="1")
-        cutter.is_mute = True
-        client.fails("UnknownOutcome", "produce", namespace="/a", data="2")
-    with AnswerCutter(node, 0) as cutter:
-        client = Client(package, cutter)
-        for count, cutter.budget in enumerate(range(10, 2000, 30), 3):
-            line = client.send("produce", namespace="/a", data=str(count)).line()
-            if line.get("error") != "UnknownOutcome":
-                break
-    expect("ok" in line and count > 6, f"the result with {cutter.budget} bytes is wrong", line)
-    expect_equal(line["ok"]["id"], node.events()[-1]["id"], "the last id")
-    expect_equal(texts(node, "/a"), numbers(count))
 
 
 @scenario

@@ -158,6 +158,13 @@ class HttpFront:
             client.sendall(piece)
 
 
+def read_answer(server: socket.socket) -> bytes:
+    answer = b""
+    while not _is_complete(answer):
+        answer += _nonempty(server.recv(PIECE_BYTES))
+    return answer
+
+
 def _nonempty(data: bytes) -> bytes:
     if not data:
         raise ConnectionError

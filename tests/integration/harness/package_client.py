@@ -5,8 +5,11 @@ reads one JSON command per line, {"do": NAME, ...}, and answers with any number 
 followed by {"ok": ...} or {"error": CLASS, "detail": ...}. A caller's error has the class Mistake.
 
 The tests take Python and JavaScript, or the package that WEIR_TEST_PACKAGE names. The adapters for
-Go, Java, Rust and Elixir have only the commands of test_package_scenarios.py and
-test_package_conditions.py.
+Go, Java, Rust and Elixir have only the commands of test_package_scenarios.py,
+test_package_conditions.py and test_package_repeats.py.
+
+`produce` and `produce_batch` take `local`, a boolean. Their results have `id`, `repeated` and
+`nodes`, and so has each success in the result of `produce_many`.
 """
 
 import functools

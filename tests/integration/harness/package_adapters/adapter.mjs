@@ -107,7 +107,8 @@ const commands = {
       const results = [];
       for (const item of events) {
         results.push(await commands.produce(item).then(
-          ({ id, cancelled }) => (cancelled ? { cancelled } : { id }),
+          ({ id, repeated, nodes, cancelled }) =>
+            (cancelled ? { cancelled } : { id, repeated, nodes }),
           ({ name, message }) => ({ error: name, detail: message })));
       }
       return results;
@@ -118,8 +119,8 @@ const commands = {
 
   async produce_batch({ namespace, hex, data = hex.map(bytesOf), delay, ...options }) {
     const all = { ...options, ...timerOf(delay) };
-    const { id, count } = await weir.produceBatch(namespace, data, all);
-    return { id, count };
+    const { id, count, repeated, nodes } = await weir.produceBatch(namespace, data, all);
+    return { id, count, repeated, nodes };
   },
 
   async timers({ pattern, linearizable }) {

@@ -26,6 +26,8 @@ import weir
 from weir._patterns import matches
 from weir._runtime import run
 
+REPORTED = ("id", "repeated", "nodes")
+
 
 def say(**line):
     print(json.dumps(line, default=datetime.datetime.isoformat), flush=True)
@@ -87,7 +89,7 @@ async def produce_many(client: object, callers: list[list[dict]]) -> list[list[d
             produced = await produce(client, **event)
         except weir.WeirError as error:
             return {"error": type(error).__name__, "detail": str(error)}
-        return produced if produced["cancelled"] else {"id": produced["id"]}
+        return produced if produced["cancelled"] else {key: produced[key] for key in REPORTED}
 
     async def caller(events: list[dict]) -> list[dict]:
         return [await one(event) for event in events]
@@ -105,7 +107,7 @@ async def produce_many(client: object, callers: list[list[dict]]) -> list[list[d
 async def produce_batch(client, namespace, data=None, hex=None, **options):
     data = data if hex is None else list(map(bytes.fromhex, hex))
     produced = await result(client.produce_batch(namespace, data, **options))
-    return {"id": produced.id, "count": produced.count}
+    return {key: getattr(produced, key) for key in (*REPORTED, "count")}
 
 
 def row_of(timer):
