@@ -144,6 +144,7 @@ class AsyncWeir(Managing):
         parent: str | None = None,
         expect: Expect | None = None,
         key: str | None = None,
+        local: bool = False,
         ttl: Duration | None = None,
         replicas: int | None = None,
         delay: Duration | None = None,
@@ -151,10 +152,11 @@ class AsyncWeir(Managing):
     ) -> Produced:
         """Stores an event. Bytes and text are stored as they are, and other values as JSON.
 
-        With `delay` or `at`, it sets a timer, and the event appears then. With one of these, `key`
-        or `expect`, it is sent again until a node answers, and is stored once. Otherwise a lost
-        answer raises UnknownOutcome. `type` is stored as an attribute. `data` may be a NewEvent,
-        whose own options count first, as in a batch.
+        If its answer is lost, it is sent again, and is stored once. UnknownOutcome means that no
+        node could tell in time. With `delay` or `at`, it sets a timer, and the event appears then.
+        These, `key` and `expect` need a majority of the nodes. With `local`, a key needs only one
+        node, which never stores a key that it already has. `type` is stored as an attribute.
+        `data` may be a NewEvent, whose own options count first, as in a batch.
         """
         if type is not None:
             attributes = {**(attributes or {}), "type": type}
@@ -163,7 +165,7 @@ class AsyncWeir(Managing):
             attributes = {**(attributes or {}), **(new.attributes or {}), **typed}
             namespace = namespace if new.namespace is None else new.namespace
             data, parent, ttl = new.data, new.parent or parent, ttl if new.ttl is None else new.ttl
-        if (parent, expect, key, ttl, replicas, delay, at) == (None,) * 7:
+        if (parent, expect, key, ttl, replicas, delay, at) == (None,) * 7 and not local:
             queue = self._sharing.queue()
             return await store_plain(queue, namespace, encode_data(data), attributes)
         return await store(
@@ -174,6 +176,7 @@ class AsyncWeir(Managing):
             parent=parent,
             expect=expect,
             key=key,
+            local=local,
             ttl=ttl,
             replicas=replicas,
             delay=delay,
@@ -189,6 +192,7 @@ class AsyncWeir(Managing):
         parent: str | None = None,
         expect: Expect | None = None,
         key: str | None = None,
+        local: bool = False,
         ttl: Duration | None = None,
         replicas: int | None = None,
         delay: Duration | None = None,
@@ -204,6 +208,7 @@ class AsyncWeir(Managing):
             parent=parent,
             expect=expect,
             key=key,
+            local=local,
             ttl=ttl,
             replicas=replicas,
             delay=delay,

@@ -18,7 +18,7 @@ from ._events import Attributes, contradictions
 from ._http import Exchange, Node, Request
 from ._identity import Identity, WrongCluster
 from ._pool import Ticket
-from ._runtime import Runtime
+from ._runtime import Connection, Runtime
 
 log = logging.getLogger("weir")
 
@@ -32,7 +32,9 @@ WARNINGS_REMEMBERED = 1000
 THROTTLED = "HTTP status 429, too many requests"
 
 # After these errors nothing is stored, and another node or a later attempt may succeed.
-_REFUSALS = ("no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow")
+_REFUSALS = (
+    "no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow", "out_of_reach"
+)
 
 
 class Cluster:
@@ -53,6 +55,8 @@ class Cluster:
         # For each subscription: its description, or None if the node has not told it.
         self.definitions: dict[str, dict[str, Any] | None] = {}
         self._warned: set[str] = set()
+        # The lanes of tags, newest last: each with its last number, its time and its process.
+        self.idle_lanes: list[tuple[str, int, float, int]] = []
         # For each namespace of snapshots: the settings and the version of the last refused one.
         self.refused_snapshots: dict[str, tuple[object, int]] = {}
 
@@ -101,7 +105,10 @@ class Cluster:
     def leave(self, node: Node) -> None:
         node.silent_since = math.inf
         if self.current is node:
-            self.current = self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
+            self.current = self.after(node)
+
+    def after(self, node: Node) -> Node:
+        return self.nodes[(self.nodes.index(node) + 1) % len(self.nodes)]
 
     def change_to(self, node: Node) -> None:
         self.current.silent_since = math.inf
@@ -120,7 +127,7 @@ class TokenWait(enum.Enum):
     ENDLESS = enum.auto()  # that time does not count towards the timeout
 
 
-class _Failure(Exception):
+class AttemptError(Exception):
     """An attempt has failed: its node, the error, and whether it may have had its effect.
 
     Without an error, the next attempt goes to the same node at once.
@@ -168,6 +175,12 @@ class Attempts:
     def _left(self) -> float:
         return self._deadline - time.monotonic()
 
+    def _choose(self) -> Node:
+        return self._cluster.choose()
+
+    def _leave(self, node: Node) -> None:
+        self._cluster.leave(node)
+
     async def failed(self, node: Node, error: Exception) -> None:
         """Moves on to the next node, after a pause if all have failed; or raises Unavailable."""
         cluster = self._cluster
@@ -179,7 +192,7 @@ class Attempts:
         self._count += 1
         self._timeouts += isinstance(error, TimeoutError)
         self._denials.clear()  # an outage may outlast several tokens
-        cluster.leave(node)
+        self._leave(node)
         # Concurrent calls move the current node too, so this call may meet one node repeatedly.
         if isinstance(error, ssl.SSLCertVerificationError | WrongCluster):
             self._hopeless.add(node)
@@ -229,14 +242,7 @@ class Attempts:
             is_passed = isinstance(error, VersionConflict) and error.expectation == "too_low"
             if not doubts or (is_passed and key is not None):
                 raise
-            detail = f"the events may have been stored: {error}; a key makes a retry safe"
-            if key is not None:
-                detail = f"the events may have been stored: {error}; try again with key={key!r}"
-            elif only_trims:
-                detail = f"the trim may have had its effect, or may still have it: {error}"
-            unknown = UnknownOutcome(detail, error.status, error.type)
-            unknown.key = key
-            raise unknown from error
+            raise unknown_outcome(error, key, only_trims) from error
 
     async def change(self, request: Request, remedy: str) -> Any:
         """Sends a request that must not be repeated, and returns its JSON."""
@@ -261,16 +267,21 @@ class Attempts:
             await self._prepare_token()
             try:
                 return await self._attempt(request, once, streams)
-            except _Failure as failure:
+            except AttemptError as failure:
                 node, error, is_in_doubt = failure.args
             if error is None:
                 continue
             if is_in_doubt and doubts is not None:
                 doubts.append(error)
-            if is_in_doubt and once:
-                self._cluster.leave(node)
-                raise WeirError(f"{node.url}: {str(error) or 'timed out'}") from error
+            if is_in_doubt:
+                self._note_doubt(node, error, once)
             await self.failed(node, error)
+
+    def _note_doubt(self, node: Node, error: Exception, once: bool) -> None:
+        """Raises WeirError unless the request may be sent again."""
+        if once:
+            self._cluster.leave(node)
+            raise WeirError(f"{node.url}: {str(error) or 'timed out'}") from error
 
     async def _prepare_token(self) -> None:
         if self._token_wait is TokenWait.NONE:
@@ -301,15 +312,23 @@ class Attempts:
         is_held = self._wait > 0 or request.query.get("wait-for")
         is_pooled = not (is_held or request.is_for_worker or request.query.get("follow"))
         while True:
-            node = self._cluster.choose()
+            node = self._choose()
             with node.pool.queue() if is_pooled else contextlib.nullcontext() as ticket:
                 if ticket and not await self._wait_for_place(node, ticket):
                     continue
+                await self._prepare_node(node)
                 if self.before_sending:
                     self.before_sending()
                 if not is_held:
-                    node.silent_since = min(node.silent_since, time.monotonic())
+                    self._begin_silence(node)
                 return await self._exchange(node, request, once, streams)
+
+    async def _prepare_node(self, node: Node) -> None:
+        """Lets a subclass ask the node before an attempt. It may raise AttemptError."""
+
+    def _begin_silence(self, node: Node) -> None:
+        if node is self._cluster.current:
+            node.silent_since = min(node.silent_since, time.monotonic())
 
     async def _wait_for_place(self, node: Node, ticket: Ticket) -> bool:
         """Returns False if the client has left the node meanwhile."""
@@ -322,28 +341,38 @@ class Attempts:
                     "raise max_connections",
                 )
                 raise self._unavailable()
-            if self._cluster.choose() is not node:
+            if self._choose() is not node:
                 return False
             if has_place:
                 return True
 
+    async def _connect(self, node: Node) -> Connection:
+        has_choice = len(self._cluster.nodes) > max(self._count, 1)
+        tcp_seconds = CONNECT_SECONDS_MAX if has_choice else math.inf
+        try:
+            return node.take_idle() or await node.connect(self.silence, tcp_seconds)
+        except OSError as error:
+            raise AttemptError(node, error, False) from None
+
+    def _answer_seconds(self, once: bool) -> float:
+        # Without a second attempt, there is no reason to save time.
+        return self._wait + (self._timeout if once else self.silence)
+
+    def _outgoing(self, node: Node, request: Request) -> Request:
+        """Lets a subclass add to the request just before it is sent."""
+        return request
+
     async def _exchange(
         self, node: Node, request: Request, once: bool, streams: bool
     ) -> tuple[Exchange, Any]:
-        """Raises _Failure if another attempt may succeed."""
+        """Raises AttemptError if another attempt may succeed."""
         cluster = self._cluster
         identity, credentials = cluster.identity, cluster.credentials
-        has_choice = len(cluster.nodes) > max(self._count, 1)
-        tcp_seconds = CONNECT_SECONDS_MAX if has_choice else math.inf
-        try:
-            connection = node.take_idle() or await node.connect(self.silence, tcp_seconds)
-        except OSError as error:
-            raise _Failure(node, error, False) from None
-        # Without a second attempt, there is no reason to save time.
-        seconds = self._wait + (self._timeout if once else self.silence)
+        connection = await self._connect(node)
+        seconds = self._answer_seconds(once)
         seconds += min(len(request.body) / UPLOAD_BYTES_PER_SECOND, self.silence / 2)
         exchange = Exchange(node, connection, seconds)
-        sent, token_serial = identity.named(request), credentials.serial
+        sent, token_serial = identity.named(self._outgoing(node, request)), credentials.serial
         try:
             answer = await _perform(exchange, identity, sent, streams)
             if request.method == "POST":  # the package has its own warning about a selection
@@ -351,26 +380,45 @@ class Attempts:
                     cluster.warn_once(text)
             return exchange, answer
         except OSError as error:
-            raise _Failure(node, error, True) from None
+            raise AttemptError(node, error, True) from None
         except WeirError as error:
             if error.status == 401:
                 credentials.discard(token_serial)
-            if credentials.may_have_expired(error) and error.status not in self._denials:
-                self._denials.add(error.status)
-                raise _Failure(node, None, False) from None
-            if error.type == "wrong_cluster":
-                raise _Failure(node, WrongCluster(error.detail), False) from None
-            if error.status == 429:
-                self._retry_after = max(self._retry_after, exchange.retry_after)
-                if self._outwaits_429:
-                    pause = min(self._retry_after, RETRY_AFTER_SECONDS_MAX)
-                    self._deadline = time.monotonic() + pause + self._timeout
-                raise _Failure(node, WeirError(THROTTLED, 429), False) from None
-            if error.type in _REFUSALS:
-                raise _Failure(node, error, False) from None
-            if not error.status or error.status < 500 or error.status == 501:
-                raise
-            raise _Failure(node, error, True) from None
+            raise self._failure_of(exchange, error) from None
+
+    def _failure_of(self, exchange: Exchange, error: WeirError) -> Exception:
+        """Returns an AttemptError if another attempt may succeed, and otherwise the error."""
+        node = exchange.node
+        if self._cluster.credentials.may_have_expired(error) and error.status not in self._denials:
+            self._denials.add(error.status)
+            return AttemptError(node, None, False)
+        if error.type == "wrong_cluster":
+            return AttemptError(node, WrongCluster(error.detail), False)
+        if error.status == 429:
+            return self._throttled(exchange)
+        if error.type in _REFUSALS:
+            return AttemptError(node, error, False)
+        if not error.status or error.status < 500 or error.status == 501:
+            return error
+        return AttemptError(node, error, True)
+
+    def _throttled(self, exchange: Exchange) -> AttemptError:
+        self._retry_after = max(self._retry_after, exchange.retry_after)
+        if self._outwaits_429:
+            pause = min(self._retry_after, RETRY_AFTER_SECONDS_MAX)
+            self._deadline = time.monotonic() + pause + self._timeout
+        return AttemptError(exchange.node, WeirError(THROTTLED, 429), False)
+
+
+def unknown_outcome(error: WeirError, key: str | None, only_trims: bool = False) -> UnknownOutcome:
+    detail = f"the events may have been stored: {error}; a key makes a retry safe"
+    if key is not None:
+        detail = f"the events may have been stored: {error}; try again with key={key!r}"
+    elif only_trims:
+        detail = f"the trim may have had its effect, or may still have it: {error}"
+    unknown = UnknownOutcome(detail, error.status, error.type)
+    unknown.key = key
+    return unknown
 
 
 async def _perform(exchange: Exchange, identity: Identity, request: Request, streams: bool) -> Any:

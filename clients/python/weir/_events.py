@@ -147,6 +147,8 @@ class Produced:
 
     With `delay` or `at`, `timer` is the id of the first timer. A repeat has no `due`.
     If the key belongs to a timer that was `cancelled`, no event will appear.
+    If it is `repeated`, an earlier attempt, or an earlier call with its key, has stored the events.
+    `nodes` says how many nodes have them so far, unless the produce needed a majority.
     """
 
     id: str
@@ -157,6 +159,7 @@ class Produced:
     timer: str | None = None
     due: datetime | None = None
     cancelled: bool = False
+    nodes: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -84,6 +84,8 @@ class Node:
         self.credentials = credentials
         self.pool = Pool(runtime, max_connections)
         self.silent_since = math.inf  # the start of the first attempt after the last answer
+        self.uuid: str | None = None  # of the node at this address; empty if it does not tell
+        self.changes = 0  # how often a produce has met another node than that
         self._runtime = runtime
         self._tls = (tls or ssl.create_default_context()) if parts.scheme == "https" else None
         self._address = parts.hostname, parts.port or (443 if self._tls else 80)
@@ -133,6 +135,7 @@ class Exchange:
         self.node = node
         self.status = 0
         self.cluster: str | None = None  # the header Weir-Cluster
+        self.node_uuid = ""  # the header Weir-Node
         self.last_id = ""  # the header Weir-Last-Id
         self.warnings: list[str] = []  # the headers Weir-Warning
         self.retry_after = 0.0  # the header Retry-After, if it has seconds
@@ -153,6 +156,9 @@ class Exchange:
             head = await self._read_head()
         headers = {name: value.strip() for name, value in _NEEDED_LINE.findall(head.lower())}
         self.cluster = headers.get(b"weir-cluster", b"").decode("latin-1") or None
+        self.node_uuid = headers.get(b"weir-node", b"").decode("latin-1")
+        if self.node_uuid and not self.node.uuid:
+            self.node.uuid = self.node_uuid
         self.last_id = headers.get(b"weir-last-id", b"").decode("latin-1")
         if b"weir-warning" in headers:
             self.warnings = [text.decode(errors="replace") for text in _WARNING_LINE.findall(head)]

@@ -3,6 +3,7 @@
 A node names its cluster in each answer, and refuses a request that names another.
 
 Each write also names the client's last id in that cluster, so that any node keeps their order.
+So does each read of events, namespaces or timers, so that any node shows these writes.
 """
 
 import threading
@@ -13,6 +14,10 @@ from ._http import Exchange, Request
 
 class WrongCluster(ConnectionError):
     """The node belongs to another cluster."""
+
+
+def _is_read(request: Request) -> bool:
+    return request.method == "GET" and request.path.startswith(("/event", "/namespaces", "/timer"))
 
 
 class Identity:
@@ -31,7 +36,7 @@ class Identity:
         if not self._uuid:
             return request
         headers = {**request.headers, "If-Weir-Cluster": self._uuid}
-        if self._last_id and request.method == "POST":
+        if self._last_id and (request.method == "POST" or _is_read(request)):
             headers["Weir-Last-Id"] = self._last_id
         return request.with_headers(headers)
 

@@ -10,6 +10,7 @@ from ._errors import Conflict, NotReplicated
 from ._events import Attributes, Duration, Expect, Produced, attribute_parameters, duration_text
 from ._events import due_of, encode_line, timer_members
 from ._http import JSON_LINES, Request, header_value
+from ._repeating import TaggedAttempts
 from ._sharing import EVENT_BYTES_MAX, Queue
 
 REPLICAS_SECONDS = 5.0
@@ -33,6 +34,7 @@ def _produced_of(answer: dict[str, Any]) -> Produced:
         answer.get("timer"),
         due_of(answer),
         answer.get("cancelled", False),
+        answer.get("nodes"),
     )
 
 
@@ -55,7 +57,7 @@ async def store_plain(
     queue: Queue, namespace: str, body: bytes, attributes: Attributes | None
 ) -> Produced:
     """Stores an event without further options, in a shared request if many are under way."""
-    attempts = Attempts(queue.cluster, queue.cluster.timeout)
+    attempts = TaggedAttempts(queue.cluster, queue.cluster.timeout)
     parameters = attribute_parameters(attributes)
     line = _shared_line(namespace, body, attributes) if queue.is_crowded() else None
     if line and (produced := await queue.share(namespace, line)):
@@ -63,7 +65,7 @@ async def store_plain(
     request = Request("POST", "/events", {"namespace": namespace, "attr": parameters}, body)
     try:
         queue.under_way.add(attempts)
-        _, answer = await attempts.produce(request, None)
+        _, answer = await attempts.store(request)
     finally:
         queue.under_way.discard(attempts)
     return _reported(queue.cluster, namespace, answer)
@@ -96,6 +98,7 @@ async def store(
     parent: str | None = None,
     expect: Expect | None = None,
     key: str | None = None,
+    local: bool = False,
     ttl: Duration | None = None,
     replicas: int | None = None,
     delay: Duration | None = None,
@@ -113,13 +116,18 @@ async def store(
         "attr": attribute_parameters(attributes),
         "parent": parent,
         "expect": None if expect is None else str(expect),
+        "local": bool(local),
         "ttl": duration_text(ttl),
         "replicas": replicas,
         **timer,
     }
     wait = REPLICAS_SECONDS if replicas else 0
-    attempts = Attempts(cluster, cluster.timeout, wait, is_optional, token_wait, outwaits_429)
-    status, answer = await attempts.produce(Request("POST", "/events", query, body, headers), key)
+    request = Request("POST", "/events", query, body, headers)
+    manner = cluster, cluster.timeout, wait, is_optional, token_wait, outwaits_429
+    if key is None or local:
+        status, answer = await TaggedAttempts(*manner).store(request, key)
+    else:
+        status, answer = await Attempts(*manner).produce(request, key)
     produced = _reported(cluster, namespace, answer)
     if produced.cancelled:
         cluster.warn_of_cancelled(namespace, produced.timer)

@@ -1,10 +1,11 @@
 """Lets plain produces of single events share requests.
 
 A few produces go alone. Further ones wait in a queue, and a sender in the background takes all that
-wait once it has one of the node's lanes. So a cancellation or Ctrl-C concerns only its own caller.
+wait once it has one of the node's slots. So a cancellation or Ctrl-C concerns only its own caller.
 
-A shared request gets one attempt. If it has certainly stored nothing, its callers go on alone, and
-each gets its own outcome. So does a caller that no sender takes in time.
+If the first attempt at a shared request has certainly stored nothing, its callers go on alone, and
+each gets its own outcome. So does a caller that no sender takes in time. A request that is in doubt
+is repeated whole, and frees its slot, so that other produces go on.
 
 As in the pool, each step is a single operation, so threads and signal handlers need no lock.
 """
@@ -16,14 +17,15 @@ import weakref
 from collections.abc import Callable
 from typing import Any
 
-from ._cluster import Attempts, Cluster
+from ._cluster import Cluster
 from ._errors import Unavailable, UnknownOutcome, WeirError
 from ._events import Produced
 from ._http import JSON_LINES, Request
 from ._pool import Pool
+from ._repeating import TaggedAttempts
 from ._runtime import Waker
 
-LANES = 4
+SLOTS = 4
 EVENTS_MAX = 1000
 BYTES_MAX = 1024 * 1024
 EVENT_BYTES_MAX = 64 * 1024
@@ -48,12 +50,12 @@ class Queue:
         self.owner = owner
         # Weak, because Ctrl-C can strike before a call has removed itself.
         self.under_way: weakref.WeakSet[object] = weakref.WeakSet()
-        self.lanes = {node: Pool(cluster.runtime, LANES) for node in cluster.nodes}
+        self.slots = {node: Pool(cluster.runtime, SLOTS) for node in cluster.nodes}
         self.waiters: dict[_Waiter, bool] = {}  # whoever removes a waiter decides on its event
         self.gatherer: Callable[[], _Sender | None] = _nobody  # the sender that will take them
 
     def is_crowded(self) -> bool:
-        return bool(self.waiters) or len(self.under_way) >= LANES
+        return bool(self.waiters) or len(self.under_way) >= SLOTS
 
     async def share(self, namespace: str, line: bytes) -> Produced | None:
         """Returns None if the event is not stored, and needs a request of its own."""
@@ -118,16 +120,17 @@ class _Sender:
 
     async def send(self) -> None:
         queue, cluster = self._queue, self._queue.cluster
-        lanes = queue.lanes[cluster.choose()]
+        slots = queue.slots[cluster.choose()]
         self._task = asyncio.current_task() if cluster.runtime.loop() else None
         try:
-            with lanes.queue() as lane:
-                if not await lanes.wait(lane, cluster.silence_limit):
-                    raise Unavailable("all lanes are busy")
+            with slots.queue() as slot:
+                if not await slots.wait(slot, cluster.silence_limit):
+                    raise Unavailable("all slots are busy")
                 queue.under_way.add(self)
-                attempts = Attempts(cluster, cluster.timeout, is_optional=True)
+                attempts = TaggedAttempts(cluster, cluster.timeout, is_optional=True)
                 attempts.before_sending = self._fill
-                _, answer = await attempts.produce(self._request, None)
+                attempts.on_doubt = lambda: slots.leave(slot)
+                _, answer = await attempts.store(self._request)
             self._share_out(answer)
         except WeirError as error:
             if self._taken is None:
@@ -138,7 +141,7 @@ class _Sender:
             queue.under_way.discard(self)
 
     def forget(self, waiter: _Waiter) -> None:
-        """Ends the request with its last caller, so that a dead connection frees its lane."""
+        """Ends the request with its last caller, so that a dead connection frees its slot."""
         if waiter in self._present:
             self._present.remove(waiter)
             if self._task and not self._present:
@@ -168,9 +171,10 @@ class _Sender:
         if not is_whole or not re.fullmatch(r"\d{25}", str(answer.get("id"))):
             raise _unknown("the answer does not match the request")
         first, node = int(answer["id"][:COUNTER_DIGITS]), answer["id"][COUNTER_DIGITS:]
+        repeated, nodes = answer.get("repeated", False), answer.get("nodes")
         for counter, waiter in enumerate(taken, first):
             id = f"{counter:0{COUNTER_DIGITS}}{node}"
-            waiter.outcome = Produced(id, answer["cursor"], 1, None, False)
+            waiter.outcome = Produced(id, answer["cursor"], 1, None, repeated, nodes=nodes)
         if answer.get("mixed"):
             names = sorted({waiter.namespace for waiter in taken})
             if len(names) > NAMES_SHOWN:

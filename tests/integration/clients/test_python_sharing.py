@@ -159,6 +159,26 @@ def a_child_process_does_not_send_the_events_of_its_parent(folder: str) -> None:
 
 
 @test
+def a_lane_is_dropped_after_a_fork_and_after_a_pause_by_the_wall_clock(folder: str) -> None:
+    with HttpFront(node := Server(folder)) as front:
+        client = weir.Weir(url_of(front))
+        for seconds in 100, 109, 120, 119:
+            with mock.patch("time.time", return_value=seconds):
+                client.produce("/a", "x")
+        client.produce("/a", "x")
+        if (child := os.fork()) == 0:
+            try:
+                client.produce("/a", "x")
+            finally:
+                os._exit(0)
+        os.waitpid(child, 0)
+        client.produce("/a", "x")
+        lanes = [each.headers["weir-tag"].split(".")[0] for each in front.produces()]
+    expect_equal([lanes.index(lane) for lane in lanes], [0, 0, 2, 3, 4, 5, 4], "lanes")
+    expect_equal(texts(node, "/a"), ["x"] * 7)
+
+
+@test
 def nothing_is_stored_twice_wherever_ctrl_c_strikes(folder: str) -> None:
     node = Server(folder)
     client = weir.Weir(url_of(node), timeout=10 * SLOWNESS)
