@@ -62,7 +62,12 @@ export interface ProduceOptions extends EventOptions, TimerOptions, Abortable {
   expect?: Expect;
   /** Produces with the same key and namespace are stored once. `true` makes a random key. */
   key?: string | true;
-  /** Waits until this many nodes have the events. Not with `expect`, `key` or a timer. */
+  /**
+   * With `key`: needs only one node, which never stores a key that it already has. Two nodes that
+   * are cut off from each other may both store it. Not with `expect` or a timer.
+   */
+  local?: boolean;
+  /** Waits until this many nodes have the events. Not for a produce that needs a majority. */
   replicas?: number;
 }
 
@@ -76,6 +81,8 @@ export interface Produced {
   number?: number;
   /** An earlier attempt, or an earlier call with this key, has stored the events. */
   repeated: boolean;
+  /** How many nodes have the events so far, unless the produce needed a majority. */
+  nodes?: number;
   /** With `delay` or `at`, the id of the first timer, and unless it is `repeated`, its time. */
   timer?: string;
   due?: Date;
@@ -618,7 +625,7 @@ export class Weir {
   /** Takes the URLs of the nodes of one cluster. It connects when it is first used. */
   constructor(urls: string | readonly string[], options?: WeirOptions);
 
-  /** Resolves when the event is on disk. */
+  /** Resolves when the event is on disk. If the answer is lost, it repeats and stores it once. */
   produce(namespace: string, data?: Data, options?: ProduceOptions): Promise<Produced>;
   /** Stores all events or none: at least 1, and at most 65,536 or 16 MiB. */
   produceBatch(
@@ -791,7 +798,7 @@ export class LeaseLost extends Conflict {}
 export class Unavailable extends WeirError {}
 /** The events may have been stored. */
 export class UnknownOutcome extends WeirError {
-  /** If the produce had a key, it is safe to repeat it with this key. */
+  /** If the produce had a key, repeat it with this key; with `local`, at the same node. */
   readonly key: string | undefined;
 }
 /** The events are stored, but on fewer nodes than `replicas`. */

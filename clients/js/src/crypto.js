@@ -18,11 +18,14 @@ export async function webCrypto() {
   return globalThis.crypto ?? (found ??= (await nodeCrypto()).webcrypto); // Node 18 has no global.
 }
 
+/** Returns 16 random bytes. */
+export async function randomHex() {
+  return hexOfWords((await webCrypto()).getRandomValues(new Uint32Array(4)));
+}
+
 export async function randomKey() {
-  const source = await webCrypto();
   // randomUUID is much faster in Node.js, but a page without https lacks it.
-  return source.randomUUID?.().replaceAll("-", "") ??
-    hexOfWords(source.getRandomValues(new Uint32Array(4)));
+  return (await webCrypto()).randomUUID?.().replaceAll("-", "") ?? randomHex();
 }
 
 /** @typedef {{update(bytes: Uint8Array): unknown, digest(encoding: "hex"): string}} Hash */

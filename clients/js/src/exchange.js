@@ -10,6 +10,7 @@ import { Unavailable, errorOfAnswer } from "./errors.js";
  * @property {string} [method]
  * @property {Record<string, string>} [headers]
  * @property {Uint8Array | string} [body]
+ * @property {import("./tags.js").Tag} [tag]
  */
 
 /**
@@ -70,6 +71,8 @@ export class Exchange {
   isComplete = false;
   /** @type {string | null} The header Weir-Cluster of the answer. */
   cluster = null;
+  /** @type {string | null} The header Weir-Node of the answer. */
+  node = null;
   /** The header Weir-Last-Id of the answer. */
   lastId = "";
   /** @type {string | null} The header Weir-Warning of the answer. */
@@ -133,6 +136,7 @@ export class Exchange {
       this.#abortion ? Promise.reject(this.#abortion) : transfer.send(this.url + target, init));
     const { status } = transfer;
     this.cluster = transfer.header("weir-cluster");
+    this.node = transfer.header("weir-node");
     this.lastId = transfer.header("weir-last-id") ?? "";
     this.warning = transfer.header("weir-warning");
     this.isComplete = false;

@@ -7,8 +7,10 @@
 // refusal from a lost answer. fetch hides its connections, so a comparison counts for a second. If
 // the proxy also hides the header of the answers, the page learns its cluster from /status.
 //
-// Each write also names the client's last id in that cluster, so that any node keeps their order. A
-// page of another origin first tries that header on /status, where a refusal does no harm.
+// Each write also names the client's last id in that cluster, so that any node keeps their order.
+// So does each read of events, namespaces or timers, so that any node shows these writes. A page of
+// another origin first tries that header, and those of tags, on /status, where a refusal does no
+// harm.
 
 import { Unavailable } from "./errors.js";
 import { Exchange, isSilence } from "./exchange.js";
@@ -17,6 +19,7 @@ import { Exchange, isSilence } from "./exchange.js";
 
 const HEADER = "If-Weir-Cluster";
 const LAST_ID = "Weir-Last-Id";
+const READ = /^\/(event|namespaces|timer)/;
 const COMPARISON_MS = 1000;
 const TRIAL_PAUSE_MS = 10_000;
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
@@ -39,8 +42,10 @@ export class Identity {
   /** @type {Map<string, Promise<Status>>} */
   #pending = new Map();
   #lastId = "";
-  /** @type {Map<string, number>} When to try LAST_ID next, for each URL that may refuse it. */
-  #trialAt;
+  /** The URLs that may refuse headers. */
+  #foreignOrigins;
+  /** @type {Map<string, number>} When to try headers at a URL again; Infinity if they pass. */
+  #trialAt = new Map();
 
   /** @param {string[]} urls @param {number} patience @param {string} [given] */
   constructor(urls, patience, given) {
@@ -50,7 +55,7 @@ export class Identity {
     this.#uuid = given?.toLowerCase();
     this.#patience = patience;
     this.#crossOriginNodes = new Set(given ? [] : urls.filter(isCrossOrigin));
-    this.#trialAt = new Map(urls.filter(isCrossOrigin).map((url) => [url, 0]));
+    this.#foreignOrigins = new Set(urls.filter(isCrossOrigin));
   }
 
   /**
@@ -67,14 +72,12 @@ export class Identity {
     } else if (this.#uuid && (this.#trustedUntil.get(url) ?? 0) <= performance.now()) {
       await this.#compareStatus(exchange, init);
     }
-    if (this.#lastId && init.method === "POST") {
-      if ((this.#trialAt.get(url) ?? Infinity) <= performance.now()) {
-        await this.#tryLastId(exchange, init);
-      }
-      if (!this.#trialAt.has(url)) {
-        headers[LAST_ID] = this.#lastId;
-      }
+    const namesLastId = this.#lastId && (init.method ? init.method === "POST" : READ.test(target));
+    if (namesLastId &&
+      (!this.mayRefuse(url) || await this.allows(exchange, init, { [LAST_ID]: this.#lastId }))) {
+      headers[LAST_ID] = this.#lastId;
     }
+    target = init.tag?.mark(url, target, headers) ?? target;
     let status;
     try {
       status = await exchange.start(target, { method: init.method, body: init.body, headers });
@@ -111,16 +114,27 @@ export class Identity {
     this.#trustedUntil.set(url, performance.now() + COMPARISON_MS);
   }
 
-  /** @param {Exchange} beside @param {Init} init */
-  async #tryLastId({ url, patience, signal }, init) {
-    const trial = new Exchange(url, patience, signal);
-    await fetchStatus(trial, init, { [LAST_ID]: this.#lastId });
-    signal?.throwIfAborted();
-    if (trial.cluster) {
-      this.#trialAt.delete(url);
-    } else if (this.#trialAt.has(url)) {
-      this.#trialAt.set(url, performance.now() + TRIAL_PAUSE_MS);
+  /** @param {string} url */
+  mayRefuse(url) {
+    return this.#foreignOrigins.has(url);
+  }
+
+  /**
+   * Returns true if a page may send these headers to a URL of another origin.
+   * @param {{url: string, patience: number, signal?: AbortSignal}} beside
+   * @param {Init} init @param {Record<string, string>} headers
+   */
+  async allows({ url, patience, signal }, init, headers) {
+    const subject = `${url} ${Object.keys(headers)}`;
+    if ((this.#trialAt.get(subject) ?? 0) <= performance.now()) {
+      const trial = new Exchange(url, patience, signal);
+      await fetchStatus(trial, init, headers);
+      signal?.throwIfAborted();
+      if (this.#trialAt.get(subject) !== Infinity) {
+        this.#trialAt.set(subject, trial.cluster ? Infinity : performance.now() + TRIAL_PAUSE_MS);
+      }
     }
+    return this.#trialAt.get(subject) === Infinity;
   }
 
   /** @param {string} url @param {string} found */

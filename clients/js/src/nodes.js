@@ -10,6 +10,7 @@ import { Identity } from "./identity.js";
 import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
 import { Pool } from "./pool.js";
 import { Sharing } from "./sharing.js";
+import { REPEAT_MS, Tag, Tags } from "./tags.js";
 
 /** @typedef {import("./exchange.js").Init} Init */
 
@@ -20,8 +21,11 @@ const RETRY_AFTER_MAX = 10_000;
 const UPLOAD_BYTES_PER_MS = 16; // An upload gets the time that it needs at this speed.
 const WARNING_PAUSE_MS = 30_000;
 const WARNINGS_REMEMBERED = 1000;
-const REFUSALS =
-  ["no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow", "wrong_cluster"];
+const REFUSALS = [
+  "no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow", "wrong_cluster",
+  "out_of_reach",
+];
+const LASTING_STATUSES = [400, 401, 403, 413, 501];
 
 /**
  * @typedef {object} Call
@@ -30,10 +34,12 @@ const REFUSALS =
  * @property {() => Uint8Array} [lateBody] Makes the body just before an optional call sends it.
  * @property {string} [type] The content type of the body.
  * @property {string} [accept]
- * @property {boolean} [stores] The request stores events, so only a key makes a retry safe.
+ * @property {boolean} [stores] The request stores events, so a retry needs a key or a tag.
+ * @property {boolean} [hasTag] It `stores` without the leader, and has a tag where that can work.
  * @property {boolean} [onlyTrims] It `stores`, but has no events, so it cannot have a key.
  * @property {string} [remedy] It `stores` a change, not events: the advice after a lost answer.
  * @property {boolean} [isOptional] It gets one attempt, because the caller has better things to do.
+ *   An attempt with a tag is still repeated if it is in doubt.
  * @property {boolean} [isHeld] The node may hold its answer back on purpose.
  * @property {boolean} [isUnpooled] It is a tail, or a request of a worker about its jobs.
  * @property {boolean} [isPatient] It outlasts a token function that fails, as endless calls do.
@@ -80,6 +86,10 @@ const isInDoubt = (error) => error instanceof Unavailable && !isRefusal(error);
 /** @param {string} target @param {Call} call */
 const isHeld = (target, call) => call.isHeld || /[?&](wait-for|replicas)=/.test(target);
 
+/** @param {string | undefined} token @param {Init["headers"]} headers */
+const withToken = (token, headers = {}) =>
+  (token ? { Authorization: `Bearer ${token}`, ...headers } : headers);
+
 /** @param {string} text */
 function baseUrl(text) {
   let url;
@@ -110,12 +120,16 @@ function unknownOutcome({ remedy, key, onlyTrims }, error) {
 /** The attempts of one call. */
 export class Retries {
   count = 0;
-  /** @type {Unavailable | undefined} The error of the last attempt. */
+  /** @type {WeirError | undefined} The error of the last attempt. */
   failure;
   /** @type {Set<string>} The URLs that last had an invalid certificate or another cluster. */
   hopeless = new Set();
   /** Whether it calls a token function that has failed again. */
   isPatient;
+  /** Whether they repeat a tag. */
+  areRepeats = false;
+  /** @type {string | undefined} Repeats take their own turns, or other calls would follow them. */
+  url;
   #tokenFailures = 0;
   #factor = 1;
   /** The failures of this round: how many were timeouts, and their longest Retry-After. */
@@ -133,6 +147,19 @@ export class Retries {
     return this.deadline - performance.now();
   }
 
+  /** @param {number} ms */
+  extend(ms) {
+    this.deadline = this.areRepeats ? this.deadline : performance.now() + ms;
+  }
+
+  /** @param {number} deadline Of the call. */
+  beginRepeats(deadline) {
+    if (!this.areRepeats) {
+      this.areRepeats = true;
+      this.deadline = Math.min(Math.max(deadline, this.deadline), performance.now() + REPEAT_MS);
+    }
+  }
+
   /**
    * Returns the time for which a node may be silent. It doubles after each round of timeouts,
    * because the network may only be slow.
@@ -140,13 +167,22 @@ export class Retries {
    */
   patience(first) {
     const most = Math.min(this.nodes.timeout, this.left, DOUBLED_PATIENCE_MAX);
-    return Math.max(first, Math.min(first * this.#factor, most));
+    const least = this.areRepeats ? Math.min(first, Math.max(this.left, PATIENCE_MIN)) : first;
+    return Math.max(least, Math.min(first * this.#factor, most));
   }
 
   /** @param {number} rounds @param {number} least */
   #pause(rounds, least = 0) {
     const ms = Math.min(25 * 2 ** rounds, PAUSE_MAX, this.left) * (0.5 + Math.random() / 2);
     return pause(Math.max(ms, Math.min(least, RETRY_AFTER_MAX, this.left), 0), this.signal);
+  }
+
+  /** @param {unknown} error @returns {error is WeirError} */
+  #mayPass(error) {
+    if (this.areRepeats && error instanceof WeirError && error.status) {
+      return error.type !== "unsettled" && !LASTING_STATUSES.includes(error.status);
+    }
+    return error instanceof Unavailable;
   }
 
   /**
@@ -161,11 +197,17 @@ export class Retries {
       await this.#pause(++this.#tokenFailures);
       return;
     }
-    if (!(error instanceof Unavailable)) {
+    if (!this.#mayPass(error)) {
       throw error;
     }
     this.failure = error;
-    this.nodes.leave(url);
+    if (!this.url) {
+      this.nodes.leave(url);
+    }
+    if (this.areRepeats) {
+      const { urls } = this.nodes;
+      this.url = urls[(urls.indexOf(url) + 1) % urls.length];
+    }
     // Concurrent calls move the current node too, so this call may meet one node repeatedly.
     if (isBadCertificate(error.cause) || error.type === "wrong_cluster") {
       this.hopeless.add(url);
@@ -195,6 +237,7 @@ export class Nodes {
   current = 0;
   hasAnswered = false;
   sharing = new Sharing(this);
+  tags = new Tags();
   /** @type {Map<string, number>} When each node's first unanswered attempt began. */
   #silentSince = new Map();
   /** @type {Map<string, import("../index.js").WorkOptions>} Those that `subscribe` was given. */
@@ -238,6 +281,7 @@ export class Nodes {
     nodes.identity = this.identity;
     nodes.credentials = this.credentials;
     nodes.pools = this.pools;
+    nodes.tags = this.tags;
     return nodes;
   }
 
@@ -338,43 +382,55 @@ export class Nodes {
    */
   async call(target, call) {
     const { signal, key, timeout = this.timeout } = call;
-    const headers = this.headers(call);
-    const isRepeatable = !call.stores || key !== undefined;
+    const headers = this.headers(call), tag = call.hasTag ? new Tag(this.tags) : undefined;
+    const isRepeatable = !call.stores || (key !== undefined && !tag);
+    const deadline = call.deadline ?? performance.now() + timeout;
     const retries = new Retries(this, call.isOptional ? 0 : timeout, signal);
     retries.deadline = call.deadline ?? retries.deadline;
     retries.isPatient ||= Boolean(call.isPatient);
-    let mayBeStored = false;
+    let { body } = call, mayBeStored = false;
     try {
       while (true) {
         const { url, release } = await this.takePlace(target, call, retries);
-        const patience = retries.patience(call.patience ?? Math.min(this.patience, timeout));
-        let isSent = false;
+        /** @type {Exchange | undefined} Set when the request is sent. */
+        let exchange, isTagged = false;
         try {
-          // A browser does not say whether a failed request was sent, and a frozen node accepts
-          // connections. So a request that cannot be repeated goes only to a node that answers.
-          if (!isRepeatable && !this.hasAnswered) {
-            const short = retries.patience(Math.min(this.patience, timeout));
-            await this.probe(this.#watched(new Exchange(url, short, signal), false));
+          isTagged = !isRepeatable && await this.#prepareChange(url, tag, retries, timeout);
+          let ms = retries.patience(call.patience ?? Math.min(this.patience, timeout));
+          if (isTagged && !isHeld(target, call)) {
+            // A node that is merely slow gets all the time that the repeats do not need.
+            ms = mayBeStored ? ms : Math.max(deadline - performance.now() - REPEAT_MS, ms);
+          } else if (!isRepeatable) {
+            ms = Math.max(mayBeStored ? retries.left : timeout, ms);
           }
-          if (call.lateBody) {
+          if (call.lateBody && !body) {
             await this.credentials.prepare(signal);
+            body = call.lateBody();
           }
-          const init = { method: call.method, body: call.lateBody?.() ?? call.body, headers };
-          const ms = isRepeatable ? patience : Math.max(timeout, patience);
-          isSent = true;
-          return await this.send(new Exchange(url, ms, signal), target, init, call);
+          const init = { method: call.method, body, headers, tag: isTagged ? tag : undefined };
+          const answer =
+            await this.send(exchange = new Exchange(url, ms, signal), target, init, call);
+          tag?.releaseLane();
+          return answer;
         } catch (error) {
-          mayBeStored ||= Boolean(call.stores) && isSent && isInDoubt(error);
-          if (mayBeStored && !isRepeatable) {
-            this.leave(url);
-            throw error;
+          if (isTagged && exchange && tag?.noteOtherNode(exchange, error)) {
+            continue;
+          }
+          if (call.stores && exchange && isInDoubt(error)) {
+            mayBeStored = true;
+            if (isTagged) {
+              tag?.noteDoubt();
+              retries.beginRepeats(deadline);
+            } else if (!isRepeatable) {
+              this.leave(url);
+              throw error;
+            }
           }
           if (Object(error).type === TOKEN_FAILURE && call.outwaitsToken?.()) {
-            retries.deadline = performance.now() + timeout;
+            retries.extend(timeout);
           }
           if (Object(error).status === 429 && call.outwaits429?.()) {
-            const asked = Math.min(Object(error).retryAfter ?? 0, RETRY_AFTER_MAX);
-            retries.deadline = performance.now() + asked + timeout;
+            retries.extend(Math.min(Object(error).retryAfter ?? 0, RETRY_AFTER_MAX) + timeout);
           }
           const prepared = retries.after(error, url); // it leaves the node at once
           release();
@@ -394,17 +450,46 @@ export class Nodes {
   }
 
   /**
+   * Returns true if the attempt can have its tag.
+   *
+   * A browser does not say whether a failed request was sent, and a frozen node accepts
+   * connections. So a request that leaves a doubt goes only to a node that answers.
+   * @param {string} url @param {Tag | undefined} tag @param {Retries} retries
+   * @param {number} timeout
+   */
+  async #prepareChange(url, tag, retries, timeout) {
+    const { signal, areRepeats } = retries;
+    const patience = retries.patience(Math.min(this.patience, timeout));
+    if (!this.hasAnswered || areRepeats) {
+      await this.probe(this.#watched(new Exchange(url, patience, signal), false));
+    }
+    let isTagged = tag !== undefined && this.tags.addresses.has(url);
+    if (isTagged && this.identity.mayRefuse(url)) {
+      isTagged = await this.credentials.use((token) => this.identity.allows(
+        { url, patience, signal }, { headers: withToken(token) }, this.tags.sample(url)), signal);
+    }
+    if (isTagged) {
+      await tag?.takeLane();
+    } else if (areRepeats) {
+      throw new Unavailable(`${url}: this node is too old to settle a repeat`);
+    }
+    return isTagged;
+  }
+
+  /**
    * Chooses the node for an attempt, and waits for a place in its pool if the call needs one.
    * `release` may be called repeatedly.
    * @param {string} target @param {Call} call @param {Retries} retries
    */
   async takePlace(target, call, retries) {
+    const choose = () => retries.url ?? this.choose();
     if (call.isUnpooled || isHeld(target, call)) {
-      return { url: this.choose(), release() {} };
+      return { url: choose(), release() {} };
     }
-    const deadline = call.isOptional ? performance.now() + this.patience : retries.deadline;
+    const isOptional = call.isOptional && !retries.areRepeats;
+    const deadline = isOptional ? performance.now() + this.patience : retries.deadline;
     while (true) {
-      const url = this.choose(), pool = this.pools[url], ticket = pool.enter();
+      const url = choose(), pool = this.pools[url], ticket = pool.enter();
       const release = () => pool.leave(ticket);
       let isCurrent = true;
       while (isCurrent && !ticket.hasPlace) {
@@ -416,7 +501,7 @@ export class Nodes {
             "busy; make fewer calls at once, or raise maxConnections");
         }
         await pool.wait(ticket, ms, retries.signal);
-        isCurrent = this.choose() === url;
+        isCurrent = choose() === url;
       }
       if (isCurrent) {
         return { url, release };
@@ -477,6 +562,7 @@ export class Nodes {
         throw error;
       }
     } finally {
+      this.tags.noteAnswer(exchange);
       exchange.close();
     }
   }
@@ -489,9 +575,8 @@ export class Nodes {
   start(exchange, target, init = {}, call = {}) {
     return this.credentials.use((token) => {
       this.#watched(exchange, isHeld(target, call));
-      const { method, body } = init;
-      const headers = token ? { Authorization: `Bearer ${token}`, ...init.headers } : init.headers;
-      return this.identity.start(exchange, target, { method, body, headers });
+      const { method, body, tag } = init, headers = withToken(token, init.headers);
+      return this.identity.start(exchange, target, { method, body, headers, tag });
     }, exchange.signal);
   }
 
@@ -513,6 +598,7 @@ export class Nodes {
       return { status, json };
     } finally {
       stopProbes();
+      this.tags.noteAnswer(exchange);
       exchange.close();
     }
   }

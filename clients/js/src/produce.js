@@ -114,8 +114,9 @@ function encodeBatch(events, shared) {
  * @param {Iterable<Data | undefined>} events @param {import("../index.js").ProduceOptions} options
  */
 function isPlain(events, options) {
-  const { parent, ttl, expect, key, replicas, delay, at } = options;
-  return Array.isArray(events) && events.length === 1 && !(events[0] instanceof NewEvent) &&
+  const { parent, ttl, expect, key, local, replicas, delay, at } = options;
+  return !local && Array.isArray(events) && events.length === 1 &&
+    !(events[0] instanceof NewEvent) &&
     [parent, ttl, expect, key, replicas, delay, at].every((option) => option === undefined);
 }
 
@@ -127,9 +128,9 @@ function isPlain(events, options) {
  * @returns {Promise<import("../index.js").Produced>}
  */
 export async function produce(nodes, namespace, events, options, manner) {
-  checkOptions(options, "attributes parent ttl expect key replicas delay at signal");
+  checkOptions(options, "attributes parent ttl expect key local replicas delay at signal");
   checkText(namespace, "the namespace");
-  const { expect, replicas, signal } = options;
+  const { expect, replicas, signal } = options, local = Boolean(options.local);
   const lines = encodeBatch(events, options), body = bytesToSend(lines);
   const timer = timerMembers(options);
   // Without a key, a retry would conflict with its own events, or set a second timer.
@@ -137,8 +138,11 @@ export async function produce(nodes, namespace, events, options, manner) {
   const key = given === true ? await randomKey() : given;
   // String() lets the node refuse an `expect` of null or false, which would otherwise be left out.
   const version = expect === undefined ? undefined : String(expect);
-  const target = withParameters("/events", { namespace, expect: version, replicas, ...timer });
-  const call = { method: "POST", type: JSON_LINES, body, stores: true, key, signal, ...manner };
+  const target =
+    withParameters("/events", { namespace, expect: version, local, replicas, ...timer });
+  const hasTag = key === undefined || local;
+  const call =
+    { method: "POST", type: JSON_LINES, body, stores: true, hasTag, key, signal, ...manner };
   const mayShare = !manner && body.length <= SHARED_BYTES_MAX && namespace.startsWith("/") &&
     isPlain(events, options);
   const { status, json } = await (mayShare

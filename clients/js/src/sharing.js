@@ -1,13 +1,14 @@
-// Lets plain produces of single events share requests. Each node has a few lanes, and a lane holds
-// one attempt. A produce that finds none free waits, and the next free lane takes all that wait.
+// Lets plain produces of single events share requests. Each node has a few slots, and a slot holds
+// one attempt. A produce that finds none free waits, and the next free slot takes all that wait.
 //
-// A shared request gets one attempt. If it has certainly stored nothing, its callers go on singly,
-// so each gets its own outcome. But if the node was busy, they pause and share again.
+// If the first attempt at a shared request has certainly stored nothing, its callers go on singly,
+// so each gets its own outcome. But if the node was busy, they pause and share again. A request
+// that is in doubt is repeated whole, and frees its slot, so that other produces go on.
 
 import { bytesToSend } from "./bytes.js";
 import { Unavailable, UnknownOutcome, WeirError } from "./errors.js";
 
-const LANES = 4;
+const SLOTS = 4;
 const EVENTS_MAX = 1000;
 const BYTES_MAX = 1024 * 1024;
 const COUNTER_DIGITS = 20;
@@ -36,11 +37,11 @@ function idAfter(first, index) {
 
 export class Sharing {
   #nodes;
-  /** @type {Map<string, number>} The busy lanes of each node. */
-  #lanes = new Map();
+  /** @type {Map<string, number>} The busy slots of each node. */
+  #slots = new Map();
   /** @type {Set<Waiter>} The oldest comes first. */
   #queue = new Set();
-  /** @type {Map<string, AbortController>} For each node, the lane that is about to take waiters. */
+  /** @type {Map<string, AbortController>} For each node, the slot that is about to take waiters. */
   #gathering = new Map();
   /** @type {ReturnType<typeof setTimeout> | undefined} */
   #timer;
@@ -59,7 +60,7 @@ export class Sharing {
     const nodes = this.#nodes;
     call.signal?.throwIfAborted();
     const url = nodes.choose();
-    if (this.#queue.size === 0 && this.#hasLane(url)) {
+    if (this.#queue.size === 0 && this.#hasSlot(url)) {
       const free = this.#occupy(url);
       return nodes.call(target, { onFailure: free, ...call }).finally(free);
     }
@@ -112,27 +113,27 @@ export class Sharing {
   }
 
   /** @param {string} url */
-  #hasLane(url) {
-    return (this.#lanes.get(url) ?? 0) < LANES;
+  #hasSlot(url) {
+    return (this.#slots.get(url) ?? 0) < SLOTS;
   }
 
   /**
-   * Takes a lane. Returns a function that frees it, and may be called repeatedly.
+   * Takes a slot. Returns a function that frees it, and may be called repeatedly.
    * @param {string} url
    */
   #occupy(url) {
     let isHeld = true;
-    this.#lanes.set(url, (this.#lanes.get(url) ?? 0) + 1);
+    this.#slots.set(url, (this.#slots.get(url) ?? 0) + 1);
     return () => {
       if (isHeld) {
         isHeld = false;
-        this.#lanes.set(url, (this.#lanes.get(url) ?? 1) - 1);
+        this.#slots.set(url, (this.#slots.get(url) ?? 1) - 1);
         this.#dispatch();
       }
     };
   }
 
-  /** Gives the waiters a free lane of the current node, and keeps watch while any remain. */
+  /** Gives the waiters a free slot of the current node, and keeps watch while any remain. */
   #dispatch() {
     const [oldest] = this.#queue;
     if (!oldest) {
@@ -144,10 +145,10 @@ export class Sharing {
     this.#timer ??= setTimeout(() => this.#expire(),
       Math.max(Math.min(this.#nodes.patience, oldest.deadline - performance.now()), 1));
     const url = this.#nodes.choose();
-    if (this.#hasLane(url) && !this.#gathering.has(url)) {
+    if (this.#hasSlot(url) && !this.#gathering.has(url)) {
       const unwanted = new AbortController(), free = this.#occupy(url);
       this.#gathering.set(url, unwanted);
-      this.#send(url, unwanted).finally(free);
+      this.#send(url, unwanted, free).finally(free);
     }
   }
 
@@ -193,9 +194,9 @@ export class Sharing {
 
   /**
    * Sends one request, and settles its waiters. It never rejects.
-   * @param {string} url @param {AbortController} unwanted
+   * @param {string} url @param {AbortController} unwanted @param {() => void} free Its slot.
    */
-  async #send(url, unwanted) {
+  async #send(url, unwanted, free) {
     /** @type {Waiter[] | undefined} */
     let taken;
     const lateBody = () => {
@@ -207,8 +208,10 @@ export class Sharing {
     };
     try {
       const call = { method: "POST", type: "application/x-ndjson", stores: true, isOptional: true };
-      const { signal } = unwanted;
-      this.#share(await this.#nodes.call("/events", { lateBody, signal, ...call }), taken ?? []);
+      const { signal } = unwanted, onFailure = () => taken && free();
+      const answer =
+        await this.#nodes.call("/events", { lateBody, signal, onFailure, hasTag: true, ...call });
+      this.#share(answer, taken ?? []);
     } catch (/** @type {any} */ error) {
       const isRefused = error instanceof WeirError && !(error instanceof UnknownOutcome);
       for (const waiter of taken ?? this.#take(url)) {
@@ -232,7 +235,8 @@ export class Sharing {
       const shown = names.slice(0, 10).join(" or ");
       this.#nodes.warnOfPlain(names.length > 10 ? `${shown} or another namespace` : shown);
     }
+    const { cursor, repeated = false, nodes } = json;
     waiters.forEach((waiter, index) =>
-      waiter.resolve({ status, json: { id: idAfter(json.id, index), cursor: json.cursor } }));
+      waiter.resolve({ status, json: { id: idAfter(json.id, index), cursor, repeated, nodes } }));
   }
 }

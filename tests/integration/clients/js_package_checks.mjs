@@ -295,8 +295,8 @@ const checks = {
     assert.deepEqual(await texts(weir.consume("/out")), numbers(3));
   },
 
-  async only_safe_requests_are_repeated_after_a_lost_answer() {
-    await assert.rejects((await losingOneAnswer("POST")).produce("/a", "1"), client.UnknownOutcome);
+  async requests_are_repeated_after_a_lost_answer() {
+    assert.ok((await (await losingOneAnswer("POST")).produce("/a", "1")).repeated);
     assert.ok((await (await losingOneAnswer("POST")).produce("/a", "2", { key: true })).repeated);
     assert.deepEqual(await texts(weir.consume("/a")), ["1", "2"]);
     assert.equal((await (await losingOneAnswer("POST")).update("/b", () => ["1"])).number, 1);
@@ -699,6 +699,42 @@ const checks = {
     assert.deepEqual([trials, sent.split("@")[0]], [2, id]);
   },
 
+  async a_page_of_another_origin_sends_tags_only_if_the_preflight_allows_them() {
+    let now = 1, isAllowed = false, trials = 0, losses = 0;
+    Object.defineProperty(performance, "now", { value: () => now });
+    globalThis.origin = "https://shop.example";
+    const page = new Weir(url), realFetch = fetch;
+    globalThis.fetch = async (target, init) => {
+      const headers = new Headers(init.headers);
+      const hasTag = headers.has("Weir-Tag") || headers.has("If-Weir-Node");
+      trials += hasTag && target.endsWith("/status");
+      const answer = hasTag && !isAllowed ? undefined : await realFetch(target, init);
+      if (!answer || (init.method === "POST" && losses-- > 0)) {
+        throw new TypeError("Failed to fetch"); // a refused preflight looks like a lost answer
+      }
+      return answer;
+    };
+    await page.produce("/a", "1");
+    losses = 1;
+    await assert.rejects(page.produce("/a", "2"), client.UnknownOutcome);
+    [isAllowed, now, losses] = [true, 60_000, 1];
+    assert.ok((await page.produce("/a", "3")).repeated);
+    assert.deepEqual([trials, await texts(weir.consume("/a"))], [2, numbers(3)]);
+  },
+
+  async a_lane_is_dropped_after_a_pause_by_the_wall_clock() {
+    const lanes = [], realFetch = fetch;
+    globalThis.fetch = (target, init) => {
+      lanes.push(...new Headers(init.headers).get("Weir-Tag")?.split(".", 1) ?? []);
+      return realFetch(target, init);
+    };
+    for (const seconds of [100, 109, 120, 119]) {
+      Date.now = () => seconds * 1000;
+      await weir.produce("/a", "x");
+    }
+    assert.deepEqual(lanes.map((lane) => lanes.indexOf(lane)), [0, 0, 2, 3]);
+  },
+
   async calls_tails_blobs_and_processors_outlast_derived_tokens() {
     const issuer = newIssuer(), rights = { produce: "/**", read: "/**", trim: "/**" };
     const token = async () => client.deriveToken(await issuer.token(), rights);
@@ -816,7 +852,7 @@ const checks = {
   async a_busy_node_gets_shared_requests_again_and_its_refusal_is_named() {
     console.warn = () => {};
     const realFetch = fetch, problem = { type: "urn:weir:busy", detail: "it has its maximum" };
-    let refusals = 5; // the four lanes, and the first shared request
+    let refusals = 5; // the four slots, and the first shared request
     let open = 0, most = 0;
     globalThis.fetch = async (target, init) => {
       if (init.method !== "POST" || refusals-- <= 0) {
@@ -827,7 +863,7 @@ const checks = {
       return new Response(JSON.stringify(problem), { status: 503, headers });
     };
     const ids = await Promise.all(numbers(100).map((text) => weir.produce("/a", text)));
-    assert.ok(most <= 8, `${most} requests at once`); // the lanes, and the first four calls
+    assert.ok(most <= 8, `${most} requests at once`); // the slots, and the first four calls
     assert.equal(new Set(ids.map(({ id }) => id)).size, 100);
     assert.deepEqual((await texts(weir.consume("/a"))).sort(), numbers(100).sort());
     refusals = Infinity;
