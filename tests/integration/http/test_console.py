@@ -4,6 +4,7 @@
 import json
 import os
 
+from harness.balancer import BAD_GATEWAY, LOST_ANSWER, PASS, Balancer, Fate, refusal
 from harness.browser import Browser
 from harness.cluster import Cluster, secret_env
 from harness.http_requests import ask, post
@@ -471,6 +472,37 @@ def a_user_looks_back_and_changes_a_subscription(folder):
         produce_at_a_version(browser)
         change_a_subscription(browser, server, url)
         read_odd_names(browser, server, url)
+        expect_equal(browser.errors, [], "exceptions and violations of the security policy")
+
+
+@slow_test
+def the_form_stores_an_event_once_if_its_answer_is_lost(folder):
+    def produce(text, *fates):
+        line.plan(*fates)
+        browser.click("#produce")
+        browser.fill("[name=data]", text)
+        browser.fill("[name=namespace]", "/a")
+        browser.press("Enter")
+
+    def produce_and_see(text, *fates):
+        produce(text, *fates)
+        browser.wait_for(".payload", text)
+        browser.press("Escape")
+
+    with Cluster(folder, 2) as cluster, Balancer(cluster[1]) as line, Browser(folder) as browser:
+        cluster.wait_equal()
+        browser.open(f"http://127.0.0.1:{line.port}/#events")
+        produce_and_see("first", BAD_GATEWAY, refusal(503, "busy"), Fate(cut_after=-5))
+        expect_equal([each.is_repeat for each in line.attempts], [False, True, True, True])
+        produce_and_see("second", LOST_ANSWER)  # Chromium may send it again by itself
+        line.node_for = lambda request: cluster[2 if request.is_produce else 1]
+        produce_and_see("third", PASS, BAD_GATEWAY)
+        found = [(each.status, bool(each.expected_node)) for each in line.attempts]
+        expect_equal(found, [(421, True), (201, False), (201, False)], "attempts at a balancer")
+        produce("fourth", PASS, BAD_GATEWAY, refusal(520, "unsettled"))
+        browser.wait_for(".form-error", "look before you try again")
+        stored = [event["data"] for event in cluster[2].events("-n", "/a")]
+        expect_equal(stored, ["first", "second", "third", "fourth"], "events")
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
 

@@ -2,15 +2,19 @@
 
 const TOKEN_KEY = "weir-token";
 
+let lastId = ""; // lets any node behind a balancer show the event that this page has produced
+
 /** A failed request. The status is 0 if the node did not answer. */
 export class Problem extends Error {
   /**
    * @param {number} status
    * @param {string} detail
+   * @param {string} type is empty unless a node has sent the problem
    */
-  constructor(status, detail) {
+  constructor(status, detail, type = "") {
     super(detail);
     this.status = status;
+    this.type = type;
     this.needsToken = status === 401 || status === 403;
     this.isTemporary = status === 0 || status >= 500;
   }
@@ -67,12 +71,17 @@ export async function request(path, options, token = storedToken()) {
   if (token) {
     headers.set("Authorization", `Bearer ${token}`);
   }
+  if (lastId) {
+    headers.set("Weir-Last-Id", lastId);
+  }
   const answer = await fetch(path, { ...options, headers });
   if (answer.ok) {
+    lastId = answer.headers.get("Weir-Last-Id") ?? lastId;
     return answer;
   }
   const problem = await answer.json().catch(() => ({})); // a proxy may answer with HTML
-  throw new Problem(answer.status, problem.detail ?? `The answer has status ${answer.status}.`);
+  const detail = problem.detail ?? `The answer has status ${answer.status}.`;
+  throw new Problem(answer.status, detail, /^urn:weir:(.*)/.exec(problem.type)?.[1]);
 }
 
 /**

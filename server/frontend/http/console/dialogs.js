@@ -4,6 +4,7 @@ import { Problem, request, switchToken, toProblem, withQuery } from "./api.js";
 import { addressOf, byId, h, patch } from "./dom.js";
 import { sentence } from "./format.js";
 import { parseDue } from "./place.js";
+import { produceOnce } from "./repeat.js";
 
 /** @typedef {(name: string) => string} Fields returns the text of a form's field */
 
@@ -218,7 +219,9 @@ export function askForEvent(delay, addressOfEvent = (id) => addressOf("events", 
     });
     // Bytes are sent without a Content-Type, which would become an attribute.
     const body = new TextEncoder().encode(field("data"));
-    const answer = await change(path, { method: "POST", body }, "The event may be stored");
+    const answer = await (field("expect").trim() || field("delay").trim()
+      ? change(path, { method: "POST", body }, "The event may be stored")
+      : produceOnce(path, body));
     const { id, timer } = await answer.json();
     location.assign(timer ? addressOf("timers", { id }) : addressOfEvent(id));
     const warning = answer.headers.get("Weir-Warning");

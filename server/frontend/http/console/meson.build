@@ -24,6 +24,7 @@ console_files = files(
   'payload.js',
   'place.js',
   'policies.js',
+  'repeat.js',
   'resource.js',
   'row.js',
   'style.css',
