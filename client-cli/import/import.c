@@ -88,10 +88,9 @@ static const struct option_row rows[] = {
      AS_FLAG(struct options, renumbers), .is_usual = true},
     {"replicas", 0, "N", NULL,
      "Wait until N nodes have stored each plain event (default: two while a nearby member keeps "
-     "up). "
-     "With a majority, the import goes no faster than the lines between the nodes. If fewer have "
-     "it after 5s, the event is "
-     "still stored, and the exit status is 4. Numbered events always wait for a majority",
+     "up). With a majority, the import goes no faster than the lines between the nodes. If fewer "
+     "have it after 5s, the event is still stored, and the exit status is 4. Numbered events "
+     "always wait for a majority",
      AS_NUMBER(struct options, replicas, 1, REPLICAS_MAX), .is_usual = true},
     {"with-removed", 0, NULL, NULL,
      "Also store the events that were imported earlier and have been removed from this cluster",

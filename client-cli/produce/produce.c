@@ -273,8 +273,7 @@ static const struct option_row rows[] = {
      AS_TEXT(struct options, produce.key), .is_usual = true},
     {"local", 0, NULL, &conditions_group,
      "With --key: let the node alone decide, which needs no majority. It stores no key that it "
-     "has, "
-     "from any node. Two nodes that are cut off from each other can both store a key",
+     "has, from any node. Two nodes that are cut off from each other can both store a key",
      AS_FLAG(struct options, produce.is_local)},
     {"producer", 0, "NAME", &conditions_group,
      "Store no event twice, even if a node dies. A new run with this name takes over the "
@@ -326,8 +325,7 @@ static const struct syntax produce_syntax = {
         "exit status 14. With --expect or --producer, none are stored twice.\n\n"
         "--expect, --key without --local, --producer and timers need a majority of the nodes. Exit "
         "status 7 means that no leader got the events in time, so they are not stored. With "
-        "--expect, each "
-        "id is followed by the event's number and time.",
+        "--expect, each id is followed by the event's number and time.",
     .examples = {"weir produce -n /food/breakfast/eggs -d 'I made some eggs'",
                  "weir produce -n /photos --file egg.jpg",
                  "tail -F access.log | weir produce -n /web/access --lines - --quiet",

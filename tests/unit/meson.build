@@ -653,6 +653,7 @@ unit_tests += {
       'weir_details',
       'weir_numbered',
       'weir_produce',
+      'weir_repeats',
       'weir_requests',
       'weir_retention',
       'weir_subscribe',

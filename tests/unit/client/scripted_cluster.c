@@ -57,23 +57,27 @@ void cluster_say_hello(struct scripted_cluster *cluster)
     uint8_t node[16];
     memset(uuid, cluster->cluster, sizeof uuid);
     memset(node, cluster->node, sizeof node);
-    cluster_reply(cluster, &(struct reply){
-                               .kind = REPLY_HELLO,
-                               .id = hello.id,
-                               .cursor = bytes_of("\x80", 1),
-                               .hello = {.version = 1,
-                                         .server_version = bytes_of_text("weir test"),
-                                         .actor = 7,
-                                         .features = cluster->features,
-                                         .cluster_name = bytes_of_text("test"),
-                                         .cluster = bytes_of(uuid, sizeof uuid),
-                                         .node = bytes_of(node, sizeof node),
-                                         .data_bytes_max = 12345,
-                                         .formers = cluster->formers,
-                                         .tells_seals = cluster->tells_seals,
-                                         .seals = cluster->seals,
-                                         .may_lack_formers = cluster->may_lack_formers},
-                           });
+    uint8_t seed[16] = {++cluster->hellos};
+    cluster_reply(cluster,
+                  &(struct reply){
+                      .kind = REPLY_HELLO,
+                      .id = hello.id,
+                      .cursor = bytes_of("\x80", 1),
+                      .hello = {.version = 1,
+                                .server_version = bytes_of_text("weir test"),
+                                .actor = 7,
+                                .features = cluster->features,
+                                .cluster_name = bytes_of_text("test"),
+                                .cluster = bytes_of(uuid, sizeof uuid),
+                                .node = bytes_of(node, sizeof node),
+                                .data_bytes_max = 12345,
+                                .lane_seed = bytes_of(
+                                    seed, cluster->features & FEATURE_ONCE ? sizeof seed : 0),
+                                .formers = cluster->formers,
+                                .tells_seals = cluster->tells_seals,
+                                .seals = cluster->seals,
+                                .may_lack_formers = cluster->may_lack_formers},
+                  });
 }
 
 const struct weir_connection *cluster_greet(struct scripted_cluster *cluster, const char *address)

@@ -18,6 +18,7 @@ struct scripted_cluster {
     bool may_lack_formers;
     bool tells_seals;
     struct bytes seals;
+    uint8_t hellos; // answered so far
 };
 
 // A client of "a:1" and "b:2", in this order; `options` may be NULL. Not connected.

@@ -1,0 +1,187 @@
+// The public API: a plain produce without an answer is repeated under its tag.
+
+#include "tests/unit/client/scripted_cluster.h"
+
+static void open_at_a(struct scripted_cluster *cluster, bool repeats)
+{
+    const struct weir_options options = {.size = sizeof options, .repeats = repeats};
+    cluster_init(cluster, &options);
+    cluster->features |= FEATURE_ONCE;
+    cluster_greet(cluster, "a:1");
+}
+
+static void move_to(struct scripted_cluster *cluster, const char *address)
+{
+    cluster_expect(cluster, WEIR_NOTICE_DISCONNECTED);
+    cluster->node = address[0];
+    cluster_greet(cluster, address);
+}
+
+static struct request send_one(struct scripted_cluster *cluster)
+{
+    cluster_produce(cluster, "/a");
+    return cluster_take(cluster, REQUEST_PRODUCE);
+}
+
+static const struct weir_produced *expect_result(struct scripted_cluster *cluster, int err)
+{
+    const struct weir_produced *produced = cluster_expect(cluster, WEIR_NOTICE_PRODUCED)->produced;
+    ck_assert_int_eq(produced->err, err);
+    return produced;
+}
+
+static bool share_lane(const struct request *one, const struct request *other)
+{
+    return memcmp(&one->produce.tag.attempt.lane, &other->produce.tag.attempt.lane,
+                  sizeof(struct hash128)) == 0;
+}
+
+static void expect_repeat(const struct request *repeat, const struct request *original)
+{
+    const struct produce_tag *tag = &repeat->produce.tag;
+    ck_assert(share_lane(repeat, original));
+    ck_assert_uint_eq(tag->attempt.first, original->produce.tag.attempt.first);
+    ck_assert(lane_attempt_is_repeat(&tag->attempt));
+    ck_assert_uint_eq(tag->nodes_count, 1);
+    ck_assert_uint_eq(tag->nodes[0].bytes[0], 'a');
+}
+
+START_TEST(a_lane_serves_one_produce_at_a_time_and_one_connection)
+{
+    struct scripted_cluster cluster;
+    open_at_a(&cluster, false);
+    struct request first = send_one(&cluster);
+    struct request second = send_one(&cluster);
+    ck_assert(!share_lane(&first, &second));
+    cluster_produced(&cluster, first.id, 10, 1);
+    cluster_error(&cluster, second.id, WIRE_DISK_FULL);
+    expect_result(&cluster, 0);
+    expect_result(&cluster, WEIR_ERR_FULL);
+    struct request third = send_one(&cluster);
+    struct request fourth = send_one(&cluster);
+    ck_assert(share_lane(&third, &first));
+    ck_assert_uint_gt(third.produce.tag.attempt.first, first.produce.tag.attempt.number);
+    ck_assert(!share_lane(&fourth, &first) && !share_lane(&fourth, &second));
+    cluster_produced(&cluster, third.id, 11, 1);
+    cluster_produced(&cluster, fourth.id, 12, 1);
+    expect_result(&cluster, 0);
+    expect_result(&cluster, 0);
+    cluster_lose(&cluster);
+    move_to(&cluster, "b:2");
+    struct request fifth = send_one(&cluster);
+    ck_assert(!share_lane(&fifth, &third) && !share_lane(&fifth, &fourth));
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_pipeline_is_repeated_in_order_before_new_produces)
+{
+    struct scripted_cluster cluster;
+    open_at_a(&cluster, false);
+    const struct request sent[] = {send_one(&cluster), send_one(&cluster)};
+    cluster.now += duration_ms(700).ns;
+    cluster_lose(&cluster);
+    cluster_produce(&cluster, "/later");
+    move_to(&cluster, "b:2");
+    struct request repeats[2];
+    for (size_t i = 0; i < 2; i++) {
+        repeats[i] = cluster_take(&cluster, REQUEST_PRODUCE);
+        expect_repeat(&repeats[i], &sent[i]);
+        ck_assert_uint_ge(repeats[i].produce.tag.age_ms, 700);
+    }
+    ck_assert(!cluster_has_request(&cluster));
+    cluster_reply(&cluster, &(struct reply){.kind = REPLY_PRODUCED,
+                                            .id = repeats[0].id,
+                                            .cursor = bytes_of("\x80", 1),
+                                            .produced = {.first = {10, 1},
+                                                         .count = 1,
+                                                         .nodes_durable = 1,
+                                                         .remarks = REMARK_REPEATED}});
+    cluster_produced(&cluster, repeats[1].id, 20, 1);
+    ck_assert(expect_result(&cluster, 0)->is_repeat);
+    const struct weir_produced *second = expect_result(&cluster, 0);
+    ck_assert(!second->is_repeat && !second->may_be_doubled);
+    struct request later = cluster_take(&cluster, REQUEST_PRODUCE);
+    ck_assert(!lane_attempt_is_repeat(&later.produce.tag.attempt));
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_refused_repeat_ends_as_unknown)
+{
+    const enum wire_error codes[] = {WIRE_UNSETTLED, WIRE_TOO_LARGE};
+    for (size_t i = 0; i < 2; i++) {
+        struct scripted_cluster cluster;
+        open_at_a(&cluster, false);
+        send_one(&cluster);
+        cluster_lose(&cluster);
+        move_to(&cluster, "b:2");
+        cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, codes[i]);
+        expect_result(&cluster, WEIR_ERR_UNKNOWN);
+        cluster_deinit(&cluster);
+    }
+}
+END_TEST
+
+START_TEST(a_repeat_without_an_answer_ends_as_unknown_after_ten_seconds)
+{
+    struct scripted_cluster cluster;
+    open_at_a(&cluster, false);
+    send_one(&cluster);
+    cluster_lose(&cluster);
+    int64_t limit = cluster.now + duration_ms(REPEAT_PATIENCE_MS).ns;
+    move_to(&cluster, "b:2");
+    cluster_take(&cluster, REQUEST_PRODUCE);
+    cluster_expect_nothing(&cluster);
+    ck_assert_int_le(weir_deadline(cluster.weir), limit);
+    weir_tick(cluster.weir, cluster.now = limit);
+    expect_result(&cluster, WEIR_ERR_UNKNOWN);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_node_without_tags_gets_no_repeat)
+{
+    struct scripted_cluster cluster;
+    open_at_a(&cluster, false);
+    send_one(&cluster);
+    cluster_lose(&cluster);
+    cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
+    cluster.features &= ~(uint32_t)FEATURE_ONCE;
+    cluster_connect(&cluster, "b:2");
+    cluster_say_hello(&cluster);
+    ck_assert(!cluster_has_request(&cluster));
+    expect_result(&cluster, WEIR_ERR_UNKNOWN);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(with_repeats_an_unsettled_produce_is_sent_as_a_new_one)
+{
+    struct scripted_cluster cluster;
+    open_at_a(&cluster, true);
+    struct request original = send_one(&cluster);
+    cluster_lose(&cluster);
+    move_to(&cluster, "b:2");
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_UNSETTLED);
+    move_to(&cluster, "a:1");
+    struct request anew = cluster_take(&cluster, REQUEST_PRODUCE);
+    ck_assert(!share_lane(&anew, &original));
+    ck_assert(!lane_attempt_is_repeat(&anew.produce.tag.attempt));
+    cluster_produced(&cluster, anew.id, 20, 1);
+    ck_assert(expect_result(&cluster, 0)->may_be_doubled);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("client/weir_repeats");
+    suite_add(suite, a_lane_serves_one_produce_at_a_time_and_one_connection);
+    suite_add(suite, a_pipeline_is_repeated_in_order_before_new_produces);
+    suite_add(suite, a_refused_repeat_ends_as_unknown);
+    suite_add(suite, a_repeat_without_an_answer_ends_as_unknown_after_ten_seconds);
+    suite_add(suite, a_node_without_tags_gets_no_repeat);
+    suite_add(suite, with_repeats_an_unsettled_produce_is_sent_as_a_new_one);
+    return check_main(suite);
+}
