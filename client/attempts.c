@@ -1,6 +1,6 @@
 // Two clients with the same lane would take each other's produces for repeats. So the node gives
 // each connection its own random seed, and no new produce uses a lane of an earlier connection. A
-// process that is forked or restored from a snapshot then gets new lanes with its new connection.
+// process that is restored from a snapshot still uses its old connection once, so it renews them.
 
 #include "client/attempts.h"
 
@@ -14,6 +14,14 @@ void lanes_connected(struct lanes *lanes, struct bytes seed, const struct uuid *
         memcpy(lanes->seed.bytes, seed.data, seed.length);
     }
     lanes->node = *node;
+    lanes->connection++;
+    buffer_clear(&lanes->idle);
+}
+
+void lanes_renew(struct lanes *lanes, struct bytes random)
+{
+    lanes->seed =
+        hash128_keyed(bytes_of(&lanes->seed, sizeof lanes->seed), hash64_keyed(random, 0));
     lanes->connection++;
     buffer_clear(&lanes->idle);
 }

@@ -9,7 +9,7 @@ struct lanes {
     bool are_known; // the node knows tags
     struct hash128 seed;
     struct uuid node;
-    uint64_t connection; // counts them
+    uint64_t connection; // counts them, and the renewals
     uint64_t last_attempt;
     struct buffer idle; // struct hash128, back to back
     int64_t slept_ms;   // grows when the wall clock moves without the client's clock
@@ -27,6 +27,8 @@ struct attempts {
 
 // `seed` is that of the node's hello, and may be empty.
 void lanes_connected(struct lanes *lanes, struct bytes seed, const struct uuid *node);
+// No new produce will use a lane that a copy of this process may have.
+void lanes_renew(struct lanes *lanes, struct bytes random);
 void lanes_deinit(struct lanes *lanes);
 
 // Sets the tag for the next attempt; it is none if the node knows no tags.

@@ -101,7 +101,8 @@ static bool settings_equal(const struct produce_settings *a, const struct produc
 {
     return bytes_equal(a->after, b->after) && a->after_timeout_ms == b->after_timeout_ms &&
            a->replicas == b->replicas && a->replicas_timeout_ms == b->replicas_timeout_ms &&
-           a->is_separate == b->is_separate && a->local_key.length == 0 && b->local_key.length == 0;
+           a->patience_ms == b->patience_ms && a->is_separate == b->is_separate &&
+           a->local_key.length == 0 && b->local_key.length == 0;
 }
 
 static struct outgoing *open_batch(const struct produces *produces)
@@ -395,9 +396,8 @@ static bool begin_doubt(struct produces *produces, struct outgoing *outgoing, st
     if (outgoing->attempts.tag.attempt.first == 0 || !produces->limits.reconnects) {
         return false;
     }
-    if (doubts->count == 0) {
-        doubts->until = instant_add(now, duration_ms(REPEAT_PATIENCE_MS));
-    }
+    struct instant until = instant_add(now, duration_ms(outgoing->settings.patience_ms));
+    doubts->until = doubts->count == 0 ? until : instant_earlier(doubts->until, until);
     doubts->count += !outgoing->attempts.is_in_doubt;
     doubts->last_ticket = MAX(doubts->last_ticket, outgoing->ticket_first);
     attempts_note_unanswered(&outgoing->attempts, &produces->lanes);
@@ -552,14 +552,21 @@ void produces_send_again(struct produces *produces, struct outgoing *outgoing)
 }
 
 // A refusal of a repeat settles nothing. Returns whether another repeat may follow.
-static bool note_refused_repeat(struct produces *produces, uint32_t code, struct instant now)
+static bool note_refused_repeat(struct produces *produces, const struct outgoing *outgoing,
+                                uint32_t code, struct instant now)
 {
     struct doubts *doubts = &produces->doubts;
+    if (code == WIRE_OUT_OF_REACH && !doubts->is_out_of_reach && produces->limits.repeats) {
+        // After an outage of all nodes, the first to answer may not have found the others yet.
+        struct instant soonest = instant_add(now, duration_ms(outgoing->settings.patience_ms / 2));
+        doubts->until = instant_reached(doubts->until, soonest) ? soonest : doubts->until;
+    }
     doubts->is_out_of_reach |= code == WIRE_OUT_OF_REACH;
     doubts->are_final |= code == WIRE_UNSETTLED;
     produces->check_at = instant_earlier(produces->check_at, produces_doubts_deadline(produces));
     return refusal_err(code) == ERR_UNKNOWN || code == WIRE_NOT_MEMBER || code == WIRE_BUSY ||
-           (code == WIRE_DISK_FULL && !instant_reached(doubts->until, now));
+           (code == WIRE_DISK_FULL && (!instant_reached(doubts->until, now) ||
+                                       outgoing->full_count < produces->limits.addresses_count));
 }
 
 // True: the request is queued again.
@@ -579,7 +586,7 @@ static bool take_refusal(struct produces *produces, struct outgoing *outgoing, u
     }
     reason_set(&outgoing->reason, err, "%.*s", (int)text.length, (const char *)text.data);
     bool is_in_doubt = outgoing->attempts.is_in_doubt;
-    if (err == ERR_CLOSED || (is_in_doubt ? note_refused_repeat(produces, code, now)
+    if (err == ERR_CLOSED || (is_in_doubt ? note_refused_repeat(produces, outgoing, code, now)
                                           : can_come(&produces->limits, outgoing, code))) {
         produces_send_again(produces, outgoing);
         produces->unknown += code == WIRE_UNKNOWN_OUTCOME ? outgoing->batch.count : 0;

@@ -15,6 +15,7 @@ struct produce_settings {
     uint32_t after_timeout_ms;
     uint32_t replicas;
     uint32_t replicas_timeout_ms;
+    uint32_t patience_ms; // an unanswered plain produce is repeated for so long
     bool is_separate;
     struct bytes local_key; // empty: none. A call with one has its own batch
 };

@@ -595,7 +595,7 @@ void weir_tick(struct weir *weir, int64_t now_ns)
         core_tick(weir->connection->core, weir->now);
         notice_failure(weir);
         weir_check_leaving(weir);
-        if (instant_reached(weir->retry_at, weir->now)) {
+        if (instant_reached(weir_attach_deadline(weir), weir->now)) {
             weir_resume(weir);
         }
     }

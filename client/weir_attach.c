@@ -287,7 +287,7 @@ void weir_send_acks(struct weir *weir, struct core *core)
 
 struct instant weir_acks_deadline(const struct weir *weir)
 {
-    struct instant deadline = weir->retry_at;
+    struct instant deadline = weir_attach_deadline(weir);
     LIST_FOR_EACH((struct list_node *)&weir->sending, node)
     {
         const struct attachment *attachment = container_of(node, struct attachment, sending);

@@ -214,6 +214,7 @@ void weir_resume(struct weir *weir)
 {
     bool is_serving = weir_is_serving(weir);
     weir->retry_at = INSTANT_NEVER;
+    weir->are_attachments_held = false;
     LIST_FOR_EACH(&weir->standings, node)
     {
         struct standing *standing = container_of(node, struct standing, node);
@@ -227,6 +228,12 @@ void weir_resume(struct weir *weir)
         const struct attachment *attachment = standing->attachment;
         if (attachment && !instant_reached(attachment->retry_at, weir->now)) {
             weir->retry_at = instant_earlier(weir->retry_at, attachment->retry_at);
+            continue;
+        }
+        if (attachment && weir->produces.doubts.count > 0) {
+            // Repeats go from node to node, and each lost connection would cost its jobs an
+            // attempt.
+            weir->are_attachments_held = true;
             continue;
         }
         if (!attachment && !list_is_empty(&weir->draining)) {

@@ -80,6 +80,9 @@ static int take_produce_options(struct weir *weir, const struct weir_produce_opt
         .after_timeout_ms = read.after_timeout_ms,
         .replicas = read.replicas,
         .replicas_timeout_ms = read.replicas_timeout_ms,
+        .patience_ms = read.timeout_ms > 0 && read.timeout_ms < REPEAT_PATIENCE_MS
+                           ? read.timeout_ms
+                           : REPEAT_PATIENCE_MS,
         .is_separate = read.is_separate != 0,
     };
     call->on_produced = read.on_produced;
@@ -148,6 +151,7 @@ void weir_seed_keys(struct weir *weir, const uint8_t seed[WEIR_KEY_SEED_SIZE])
 {
     memcpy(weir->produces.key_seed, seed, WEIR_KEY_SEED_SIZE);
     weir->produces.has_key_seed = true;
+    lanes_renew(&weir->produces.lanes, bytes_of(seed, WEIR_KEY_SEED_SIZE));
 }
 
 void weir_flush(struct weir *weir)

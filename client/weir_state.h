@@ -84,12 +84,13 @@ struct weir {
     struct requests requests;
     struct instant requests_paused_until; // see weir_wait_for_node
     struct list_node standings;
-    struct list_node sending; // attachments that have something to send
-    struct list_node telling; // or to hand out
-    bool acks_due;            // some of that is due
-    struct instant retry_at;  // a refused attachment is asked for again; INSTANT_NEVER: none is
-    struct standing *held;    // whose event was handed out last, to be acknowledged with the next
-    struct event_id held_id;  // notice; NULL: none
+    struct list_node sending;  // attachments that have something to send
+    struct list_node telling;  // or to hand out
+    bool acks_due;             // some of that is due
+    struct instant retry_at;   // a refused attachment is asked for again; INSTANT_NEVER: none is
+    bool are_attachments_held; // until no produce is in doubt
+    struct standing *held;     // whose event was handed out last, to be acknowledged with the next
+    struct event_id held_id;   // notice; NULL: none
     uint32_t standings_count;
     uint32_t ends_due; // standings that are over and not told
     uint64_t number_last;
@@ -229,3 +230,10 @@ void weir_drained(struct weir *weir, struct connection *connection);
 
 // Fills in the members of made->news that describe former clusters.
 void weir_tell_formers(struct connection_news *made, const struct reply_hello *hello);
+
+// When weir_resume has an attachment to begin.
+static inline struct instant weir_attach_deadline(const struct weir *weir)
+{
+    bool is_released = weir->are_attachments_held && weir->produces.doubts.count == 0;
+    return is_released && weir->want == WEIR_WANT_BYTES ? weir->now : weir->retry_at;
+}

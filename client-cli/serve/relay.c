@@ -162,7 +162,9 @@ void relay_send(struct relay *relay, struct relay_call *call, const struct reque
         .attributes_count = attributes.count,
         .ttl_ms = relay->options->ttl_ms,
     };
-    int err = weir_produce(relay->weir, &draft, 1, NULL, &call->ticket);
+    // All later requests wait while this one is repeated.
+    const struct weir_produce_options options = {.size = sizeof options, .timeout_ms = 1000};
+    int err = weir_produce(relay->weir, &draft, 1, &options, &call->ticket);
     if (err != 0) {
         fail_produce(relay, call, err,
                      err == WEIR_ERR_BUSY

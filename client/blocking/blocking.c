@@ -55,9 +55,6 @@ static void go_on_greeting(struct weir *weir)
     struct reason reason = {0};
     struct driver *driver = weir->driver;
     int outcome = driver->tls ? tls_node_greet(&driver->node, driver->tls, &reason) : 0;
-    struct timespec wall;
-    clock_gettime(CLOCK_REALTIME, &wall); // weir_clock stands still while the machine sleeps
-    weir->produces.lanes.slept_ms = (int64_t)wall.tv_sec * 1000 - weir_clock() / duration_ms(1).ns;
     if (outcome < 0) {
         lose(weir, outcome, reason.text);
     } else if (outcome == 0 && weir_connected(weir, weir_clock()) != 0) {
@@ -120,13 +117,39 @@ static void follow(struct weir *weir)
     }
 }
 
+static void seed_keys(struct weir *weir)
+{
+    uint8_t seed[WEIR_KEY_SEED_SIZE];
+    if (getrandom(seed, sizeof seed, GRND_NONBLOCK) == sizeof seed) {
+        weir_seed_keys(weir, seed);
+    }
+}
+
+// After a pause by the wall clock, the process may be one of several copies of a snapshot. And
+// weir_clock stands still while the machine sleeps.
+static struct weir_bytes next_output(struct weir *weir)
+{
+    enum { PAUSE_SECONDS = 10 };
+    struct timespec wall;
+    clock_gettime(CLOCK_REALTIME_COARSE, &wall);
+    if (wall.tv_sec != weir->driver->wall_seconds) {
+        if (llabs(wall.tv_sec - weir->driver->wall_seconds) >= PAUSE_SECONDS) {
+            seed_keys(weir);
+        }
+        weir->driver->wall_seconds = wall.tv_sec;
+        weir->produces.lanes.slept_ms =
+            (int64_t)wall.tv_sec * 1000 + wall.tv_nsec / 1000000 - weir_clock() / duration_ms(1).ns;
+    }
+    return weir_output(weir);
+}
+
 static void send_some(struct weir *weir)
 {
     struct driver *driver = weir->driver;
     if (driver->fd < 0 || driver->is_broken) {
         return;
     }
-    struct weir_bytes output = weir_output(weir);
+    struct weir_bytes output = next_output(weir);
     if (output.length == 0) {
         return;
     }
@@ -235,7 +258,7 @@ static struct pollfd poll_of(struct weir *weir)
     if (driver->dialing.fd >= 0) {
         return dialing_poll(&driver->dialing);
     }
-    bool sends = (!driver->is_broken && weir_output(weir).length > 0) ||
+    bool sends = (!driver->is_broken && next_output(weir).length > 0) ||
                  (driver->tls && tls_is_blocked(driver->tls));
     return (struct pollfd){.fd = driver->fd, .events = (short)(POLLIN | (sends ? POLLOUT : 0))};
 }
@@ -356,10 +379,7 @@ int weir_open(const struct weir_options *options, int64_t timeout_ms, struct wei
     if (outcome != 0) {
         return outcome;
     }
-    uint8_t key_seed[WEIR_KEY_SEED_SIZE];
-    if (getrandom(key_seed, sizeof key_seed, GRND_NONBLOCK) == sizeof key_seed) {
-        weir_seed_keys(weir, key_seed);
-    }
+    seed_keys(weir);
     struct driver *driver = weir->driver = driver_new(given.insecure);
     weir->driver_free = driver_free;
     bool may_move = weir->roster.count > 1 && weir->reconnect != WEIR_RECONNECT_NEVER;

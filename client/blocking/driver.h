@@ -13,6 +13,7 @@
 struct driver {
     struct dialing dialing;
     struct instant dial_until;  // then the next address of the name is tried, if there is one
+    int64_t wall_seconds;       // when it last looked for output
     struct ssl_ctx_st *trust;   // NULL: without TLS
     bool is_trust_borrowed;     // from a driver that outlives this one
     char *ca_file;              // NULL: the system's authorities

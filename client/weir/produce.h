@@ -152,7 +152,8 @@ struct weir_produce_options {
     enum weir_expect expect;
     // After this time (0: 30 s) the produce ends with WEIR_ERR_UNKNOWN if any attempt may have been
     // stored, or else with WEIR_ERR_TIMEOUT; so do the unfinished produces with conditions after
-    // it. A node that has not answered by then is left.
+    // it. A node that has not answered by then is left. For a plain produce, it can only shorten
+    // the 10 s of repeats, and so the wait of later produces.
     uint32_t timeout_ms;
 
     // With one of these, each event becomes a timer (timers.h), and appears when that is due. The
@@ -180,7 +181,9 @@ struct weir_produce_options {
 
 // Gives a client of weir_new the random bytes from which it makes keys, for example from
 // getrandom(2). No two clients may have the same. Until then, it refuses a produce that has
-// `expect` but no key or producer. weir_open does this by itself.
+// `expect` but no key or producer. Call it again if the process may have been
+// restored from a snapshot, or its copies take each other's produces for repeats. weir_open does
+// all this by itself.
 WEIR_API void weir_seed_keys(struct weir *weir, const uint8_t seed[WEIR_KEY_SEED_SIZE]);
 
 // Adds `count` events to the batch (1 to 65,536, of at most 16 MiB together, or a single larger

@@ -10,6 +10,19 @@ static void open_at_a(struct scripted_cluster *cluster, bool repeats)
     cluster_greet(cluster, "a:1");
 }
 
+static void close_as_wanted(struct scripted_cluster *cluster)
+{
+    ck_assert_int_eq(weir_want(cluster->weir), WEIR_WANT_CLOSE);
+    cluster_lose(cluster);
+}
+
+static void refuse_and_close(struct scripted_cluster *cluster, enum wire_error code)
+{
+    cluster_error(cluster, cluster_take(cluster, REQUEST_PRODUCE).id, code);
+    cluster_expect_nothing(cluster);
+    close_as_wanted(cluster);
+}
+
 static void move_to(struct scripted_cluster *cluster, const char *address)
 {
     cluster_expect(cluster, WEIR_NOTICE_DISCONNECTED);
@@ -68,6 +81,7 @@ START_TEST(a_lane_serves_one_produce_at_a_time_and_one_connection)
     expect_result(&cluster, 0);
     cluster_lose(&cluster);
     move_to(&cluster, "b:2");
+    cluster_take(&cluster, REQUEST_PING); // with the last id
     struct request fifth = send_one(&cluster);
     ck_assert(!share_lane(&fifth, &third) && !share_lane(&fifth, &fourth));
     cluster_deinit(&cluster);
@@ -109,14 +123,17 @@ END_TEST
 
 START_TEST(a_refused_repeat_ends_as_unknown)
 {
-    const enum wire_error codes[] = {WIRE_UNSETTLED, WIRE_TOO_LARGE};
     for (size_t i = 0; i < 2; i++) {
         struct scripted_cluster cluster;
         open_at_a(&cluster, false);
         send_one(&cluster);
         cluster_lose(&cluster);
         move_to(&cluster, "b:2");
-        cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, codes[i]);
+        if (i == 0) {
+            refuse_and_close(&cluster, WIRE_UNSETTLED);
+        } else {
+            cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_TOO_LARGE);
+        }
         expect_result(&cluster, WEIR_ERR_UNKNOWN);
         cluster_deinit(&cluster);
     }
@@ -135,6 +152,7 @@ START_TEST(a_repeat_without_an_answer_ends_as_unknown_after_ten_seconds)
     cluster_expect_nothing(&cluster);
     ck_assert_int_le(weir_deadline(cluster.weir), limit);
     weir_tick(cluster.weir, cluster.now = limit);
+    close_as_wanted(&cluster);
     expect_result(&cluster, WEIR_ERR_UNKNOWN);
     cluster_deinit(&cluster);
 }
@@ -163,13 +181,91 @@ START_TEST(with_repeats_an_unsettled_produce_is_sent_as_a_new_one)
     struct request original = send_one(&cluster);
     cluster_lose(&cluster);
     move_to(&cluster, "b:2");
-    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_UNSETTLED);
+    refuse_and_close(&cluster, WIRE_UNSETTLED);
     move_to(&cluster, "a:1");
     struct request anew = cluster_take(&cluster, REQUEST_PRODUCE);
     ck_assert(!share_lane(&anew, &original));
     ck_assert(!lane_attempt_is_repeat(&anew.produce.tag.attempt));
     cluster_produced(&cluster, anew.id, 20, 1);
     ck_assert(expect_result(&cluster, 0)->may_be_doubled);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_timeout_shortens_the_repeats)
+{
+    struct scripted_cluster cluster;
+    open_at_a(&cluster, false);
+    const struct weir_draft draft = {.size = sizeof draft, .name = "/a"};
+    const struct weir_produce_options options = {.size = sizeof options, .timeout_ms = 1000};
+    ck_assert_int_eq(weir_produce(cluster.weir, &draft, 1, &options, NULL), 0);
+    cluster_take(&cluster, REQUEST_PRODUCE);
+    cluster_lose(&cluster);
+    move_to(&cluster, "b:2");
+    cluster_take(&cluster, REQUEST_PRODUCE);
+    weir_tick(cluster.weir, cluster.now += duration_ms(1000).ns);
+    close_as_wanted(&cluster);
+    expect_result(&cluster, WEIR_ERR_UNKNOWN);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(after_a_long_outage_a_stream_still_asks_the_first_node)
+{
+    const enum wire_error codes[] = {WIRE_OUT_OF_REACH, WIRE_DISK_FULL};
+    for (size_t i = 0; i < 2; i++) {
+        struct scripted_cluster cluster;
+        open_at_a(&cluster, true);
+        struct request original = send_one(&cluster);
+        cluster_lose(&cluster);
+        cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
+        cluster.now += duration_ms(3 * REPEAT_PATIENCE_MS).ns;
+        cluster.node = 'b';
+        cluster_greet(&cluster, "b:2");
+        refuse_and_close(&cluster, codes[i]);
+        weir_tick(cluster.weir, cluster.now);
+        move_to(&cluster, "a:1");
+        struct request repeat = cluster_take(&cluster, REQUEST_PRODUCE);
+        expect_repeat(&repeat, &original);
+        cluster_deinit(&cluster);
+    }
+}
+END_TEST
+
+START_TEST(copies_of_a_process_get_different_lanes_from_new_seeds)
+{
+    struct request next[2];
+    for (uint8_t copy = 0; copy < 2; copy++) {
+        struct scripted_cluster cluster;
+        open_at_a(&cluster, false);
+        cluster_produced(&cluster, send_one(&cluster).id, 10, 1);
+        expect_result(&cluster, 0);
+        weir_seed_keys(cluster.weir, (const uint8_t[WEIR_KEY_SEED_SIZE]){copy});
+        next[copy] = send_one(&cluster);
+        cluster_deinit(&cluster);
+    }
+    ck_assert(!share_lane(&next[0], &next[1]));
+}
+END_TEST
+
+START_TEST(a_worker_attaches_only_when_the_repeats_are_over)
+{
+    struct scripted_cluster cluster;
+    open_at_a(&cluster, false);
+    const struct weir_attach_options options = {.size = sizeof options, .name = "jobs"};
+    uint64_t subscription;
+    ck_assert_int_eq(weir_attach(cluster.weir, &options, &subscription), 0);
+    cluster_take(&cluster, REQUEST_ATTACH);
+    send_one(&cluster);
+    cluster_lose(&cluster);
+    move_to(&cluster, "b:2");
+    struct request repeat = cluster_take(&cluster, REQUEST_PRODUCE);
+    ck_assert(!cluster_has_request(&cluster));
+    cluster_produced(&cluster, repeat.id, 10, 1);
+    expect_result(&cluster, 0);
+    ck_assert_int_le(weir_deadline(cluster.weir), cluster.now);
+    weir_tick(cluster.weir, cluster.now);
+    cluster_take(&cluster, REQUEST_ATTACH);
     cluster_deinit(&cluster);
 }
 END_TEST
@@ -183,5 +279,9 @@ int main(void)
     suite_add(suite, a_repeat_without_an_answer_ends_as_unknown_after_ten_seconds);
     suite_add(suite, a_node_without_tags_gets_no_repeat);
     suite_add(suite, with_repeats_an_unsettled_produce_is_sent_as_a_new_one);
+    suite_add(suite, a_timeout_shortens_the_repeats);
+    suite_add(suite, after_a_long_outage_a_stream_still_asks_the_first_node);
+    suite_add(suite, copies_of_a_process_get_different_lanes_from_new_seeds);
+    suite_add(suite, a_worker_attaches_only_when_the_repeats_are_over);
     return check_main(suite);
 }
