@@ -118,8 +118,7 @@ static void publish_view(struct cluster *cluster)
         atomic_store(&view->frontier, frontier);
         is_wanted = atomic_load(&view->stable_readers) > 0;
     }
-    bool has_new_copies = cluster_publish_held_by(cluster, members);
-    if (cluster_publish_step(cluster) || has_new_copies) {
+    if (cluster_publish_copies(cluster, members)) {
         is_wanted |= atomic_load(&view->replica_waiters) > 0;
     }
     bool is_stuck = cluster_is_stuck(cluster);

@@ -55,12 +55,18 @@ static bool has_near_member(const struct cluster *cluster)
     uint32_t count = cluster->is_over ? 0 : replica_links(cluster->replica, links);
     for (uint32_t i = 0; i < count; i++) {
         const struct peer *peer = cluster_peer(cluster, links[i].id);
-        if (peer && peer->state == PEER_LINKED && peer_knows_tags(peer) && !links[i].is_full &&
+        if (peer && peer->state == PEER_LINKED && peer_knows_tags(peer) && !links[i].lags &&
             !is_far(&peer->distance)) {
             return true;
         }
     }
     return false;
+}
+
+bool cluster_publish_copies(struct cluster *cluster, uint32_t members)
+{
+    bool has_new_copies = cluster_publish_held_by(cluster, members);
+    return cluster_publish_step(cluster) || has_new_copies;
 }
 
 bool cluster_publish_step(struct cluster *cluster)

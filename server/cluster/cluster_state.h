@@ -656,6 +656,7 @@ void peer_send_echo(struct peer *peer); // each turn; it sends one only if that 
 void peer_take_echo(struct peer *peer, const struct peer_answer *answer); // ignores other answers
 // After cluster_publish_held_by. Returns true if the waits for a second copy have ended or begun.
 bool cluster_publish_step(struct cluster *cluster);
+bool cluster_publish_copies(struct cluster *cluster, uint32_t members); // both; true: a change
 
 // --- cluster_publish.c ---------------------------------------------------------------------------
 

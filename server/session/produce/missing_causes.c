@@ -358,6 +358,12 @@ bool missing_causes_lack_last_id(const struct service *service, const struct las
 struct instant missing_causes_await_read(struct service *service, struct event_id id)
 {
     struct missing_causes *causes = &service->node->causes;
+    struct version_entry entry = {.actor = id.actor, .counter = id.counter};
+    struct version_vector possible = {.entries = &entry, .count = 1, .capacity = 1};
+    store_port_cut_at_seals(service->port, &possible);
+    if (!version_vector_covers(&possible, id)) {
+        return service->now; // it was lost with a retired member
+    }
     struct instant until = service_timeout_at(service, LAST_ID_WAIT_MS);
     if (!service->is_in_touch) {
         pthread_mutex_lock(&causes->lock);

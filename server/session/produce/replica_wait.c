@@ -23,8 +23,7 @@ static struct event_id last_id_of(const struct produce *produce)
 // A repeat may find the events of another node. And a rescue gives this node another actor.
 static bool is_in_own_strand(const struct produce *produce)
 {
-    const struct cluster_view *view = &produce->queued.session->service->node->view;
-    return atomic_load(&view->held_actor) == produce->append.actor;
+    return node_identity(produce->queued.session->service->node)->actor == produce->append.actor;
 }
 
 // How many nodes are known to hold it.
@@ -37,10 +36,11 @@ static uint32_t nodes_durable(const struct produce *produce)
     while (nodes < REPLICAS_MAX && atomic_load(&view->held_by[nodes + 1]) >= last.counter) {
         nodes++;
     }
-    if (is_in_own_strand(produce)) {
+    if (atomic_load(&view->held_actor) == last.actor) {
         return nodes;
     }
-    bool is_copy = produce->append.kind == APPEND_FOUND && atomic_load(&view->members) > 1 &&
+    bool is_copy = produce->append.kind == APPEND_FOUND && !is_in_own_strand(produce) &&
+                   atomic_load(&view->members) > 1 &&
                    version_vector_covers(store_port_vector(service->port), last);
     return 1 + is_copy;
 }
