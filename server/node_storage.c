@@ -581,19 +581,17 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
     storage->was_clean = recovery.was_clean;
     storage->has_lost = is_dropping || config->accept_loss || recovery.loss.text[0] != '\0';
     storage->is_first_run = storage->identity.run == 1;
-    if (err == 0) {
-        report(storage, &recovery, &begin, logger);
+    if (err != 0) {
+        return err;
     }
-    if (err == 0 && is_dropping) {
+    report(storage, &recovery, &begin, logger);
+    if (is_dropping) {
         report_dropped(storage, &dropped, logger);
     }
-    if (err == 0 && !storage->is_read_only) {
-        err = check_actor(storage, config, reason);
-        if (err != 0) {
-            int closed = store_close(storage->store); // as clean as it was, or else after a crash
-            (void)closed;
-            storage->store = NULL;
-        }
+    err = storage->is_read_only ? 0 : check_actor(storage, config, reason);
+    if (err != 0) {
+        (void)!store_close(storage->store); // as clean as it was, or else after a crash
+        storage->store = NULL;
     }
     return err;
 }

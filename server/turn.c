@@ -166,7 +166,6 @@ static void adopt_retirement(struct service *service)
 
 static void give_back_read(struct service *service, struct read *read)
 {
-    service->in_flight--;
     switch ((enum read_owner)read->owner) {
     case READ_OF_QUERY:
         query_completed(read);
@@ -362,6 +361,7 @@ static void run_turn(struct service *service, struct instant now)
     adopt_stuck(service);
     adopt_report(service);
     while ((read = store_port_take_read(service->port)) != NULL) {
+        service->in_flight--;
         give_back_read(service, read);
     }
     subscriptions_feed(service);

@@ -86,6 +86,7 @@ storage_sources = files(
   'index/tail.c',
   'index/view.c',
   'index/writer.c',
+  'indexer/doubled_keys.c',
   'indexer/index_rebuild.c',
   'indexer/index_renewal.c',
   'indexer/index_signals.c',

@@ -4,75 +4,43 @@
 
 const char *wire_error_name(enum wire_error error)
 {
-    switch (error) {
-    case WIRE_MALFORMED:
-        return "malformed";
-    case WIRE_UNKNOWN_MESSAGE:
-        return "unknown_message";
-    case WIRE_VERSION:
-        return "version";
-    case WIRE_NO_HELLO:
-        return "no_hello";
-    case WIRE_FRAME_TOO_LARGE:
-        return "frame_too_large";
-    case WIRE_DUPLICATE_ID:
-        return "duplicate_id";
-    case WIRE_NEEDS_TLS:
-        return "needs_tls";
-    case WIRE_INVALID_NAMESPACE:
-        return "invalid_namespace";
-    case WIRE_INVALID_GLOB:
-        return "invalid_glob";
-    case WIRE_INVALID_ID:
-        return "invalid_id";
-    case WIRE_INVALID_CURSOR:
-        return "invalid_cursor";
-    case WIRE_INVALID_EVENT:
-        return "invalid_event";
-    case WIRE_INVALID_ARGUMENT:
-        return "invalid_argument";
-    case WIRE_TOO_LARGE:
-        return "too_large";
-    case WIRE_NOT_FOUND:
-        return "not_found";
-    case WIRE_TIMEOUT:
-        return "timeout";
-    case WIRE_DISK_FULL:
-        return "disk_full";
-    case WIRE_UNKNOWN_OUTCOME:
-        return "unknown_outcome";
-    case WIRE_CORRUPT:
-        return "corrupt";
-    case WIRE_SHUTTING_DOWN:
-        return "shutting_down";
-    case WIRE_BUSY:
-        return "busy";
-    case WIRE_UNSUPPORTED:
-        return "unsupported";
-    case WIRE_INTERNAL:
-        return "internal";
-    case WIRE_NOT_MEMBER:
-        return "not_member";
-    case WIRE_REFUSED:
-        return "refused";
-    case WIRE_NOT_IN_FLIGHT:
-        return "not_in_flight";
-    case WIRE_EXISTS:
-        return "exists";
-    case WIRE_DENIED:
-        return "denied";
-    case WIRE_NO_LEADER:
-        return "no_leader";
-    case WIRE_NEEDS_UPGRADE:
-        return "needs_upgrade";
-    case WIRE_GONE:
-        return "gone";
-    case WIRE_OUT_OF_REACH:
-        return "out_of_reach";
-    case WIRE_UNSETTLED:
-        return "unsettled";
-    }
-    return "unknown_error";
+    static const char *const NAMES[] = {
+        [WIRE_MALFORMED] = "malformed",
+        [WIRE_UNKNOWN_MESSAGE] = "unknown_message",
+        [WIRE_VERSION] = "version",
+        [WIRE_NO_HELLO] = "no_hello",
+        [WIRE_FRAME_TOO_LARGE] = "frame_too_large",
+        [WIRE_DUPLICATE_ID] = "duplicate_id",
+        [WIRE_NEEDS_TLS] = "needs_tls",
+        [WIRE_INVALID_NAMESPACE] = "invalid_namespace",
+        [WIRE_INVALID_GLOB] = "invalid_glob",
+        [WIRE_INVALID_ID] = "invalid_id",
+        [WIRE_INVALID_CURSOR] = "invalid_cursor",
+        [WIRE_INVALID_EVENT] = "invalid_event",
+        [WIRE_INVALID_ARGUMENT] = "invalid_argument",
+        [WIRE_TOO_LARGE] = "too_large",
+        [WIRE_NOT_FOUND] = "not_found",
+        [WIRE_TIMEOUT] = "timeout",
+        [WIRE_DISK_FULL] = "disk_full",
+        [WIRE_UNKNOWN_OUTCOME] = "unknown_outcome",
+        [WIRE_CORRUPT] = "corrupt",
+        [WIRE_SHUTTING_DOWN] = "shutting_down",
+        [WIRE_BUSY] = "busy",
+        [WIRE_UNSUPPORTED] = "unsupported",
+        [WIRE_INTERNAL] = "internal",
+        [WIRE_NOT_MEMBER] = "not_member",
+        [WIRE_REFUSED] = "refused",
+        [WIRE_NOT_IN_FLIGHT] = "not_in_flight",
+        [WIRE_EXISTS] = "exists",
+        [WIRE_DENIED] = "denied",
+        [WIRE_NO_LEADER] = "no_leader",
+        [WIRE_NEEDS_UPGRADE] = "needs_upgrade",
+        [WIRE_GONE] = "gone",
+        [WIRE_OUT_OF_REACH] = "out_of_reach",
+        [WIRE_UNSETTLED] = "unsettled",
+    };
+    bool is_known = (size_t)error < sizeof NAMES / sizeof *NAMES && NAMES[error];
+    return is_known ? NAMES[error] : "unknown_error";
 }
 
 const char *error_detail_name(enum error_detail detail)

@@ -389,6 +389,26 @@ static void unpack_tag_answer(struct unpack *unpack, uint64_t token, struct peer
     answer->first.counter = unpack_counter(unpack, "counter");
 }
 
+static void unpack_of_tags(struct unpack *unpack, uint64_t id, struct peer_message *message)
+{
+    if (message->kind == PEER_TAG) {
+        unpack_tag(unpack, id, &message->tag);
+    } else {
+        unpack_tag_answer(unpack, id, &message->tag_answer);
+    }
+}
+
+static void unpack_of_forwards(struct unpack *unpack, uint64_t id, struct peer_message *message)
+{
+    if (message->kind == PEER_FORWARD_END) {
+        message->forward_end.channel = id;
+        message->forward_end.is_senders = unpack_bool(unpack, "whose channel it is");
+    } else {
+        message->forward.channel = id;
+        message->forward.message = unpack_bin(unpack, "message");
+    }
+}
+
 static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scratch *scratch,
                             struct peer_message *message)
 {
@@ -434,12 +454,8 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         return;
     case PEER_FORWARD:
     case PEER_FORWARDED:
-        message->forward.channel = id;
-        message->forward.message = unpack_bin(unpack, "message");
-        return;
     case PEER_FORWARD_END:
-        message->forward_end.channel = id;
-        message->forward_end.is_senders = unpack_bool(unpack, "whose channel it is");
+        unpack_of_forwards(unpack, id, message);
         return;
     case PEER_LOST:
         unpack_lost(unpack, &message->lost);
@@ -450,10 +466,8 @@ static void unpack_elements(struct unpack *unpack, uint64_t id, struct peer_scra
         unpack_of_series(unpack, id, message);
         return;
     case PEER_TAG:
-        unpack_tag(unpack, id, &message->tag);
-        return;
     case PEER_TAG_ANSWER:
-        unpack_tag_answer(unpack, id, &message->tag_answer);
+        unpack_of_tags(unpack, id, message);
         return;
     case PEER_POLICIES:
         unpack_policies(unpack, &message->policies);

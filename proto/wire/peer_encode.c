@@ -279,6 +279,21 @@ static void pack_of_tags(struct pack *pack, const struct peer_message *message)
     pack_uint(pack, message->tag.digest);
 }
 
+static void pack_of_forwards(struct pack *pack, const struct peer_message *message)
+{
+    if (message->kind == PEER_FORWARD_END) {
+        pack_forward_end(pack, &message->forward_end);
+    } else {
+        pack_bin(pack, message->forward.message);
+    }
+}
+
+static void pack_shown(struct pack *pack, const struct peer_shown *shown)
+{
+    pack_bool(pack, shown->asks);
+    pack_bin(pack, shown->vectors);
+}
+
 static void pack_elements(struct pack *pack, const struct peer_message *message)
 {
     switch (message->kind) {
@@ -323,10 +338,8 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         return;
     case PEER_FORWARD:
     case PEER_FORWARDED:
-        pack_bin(pack, message->forward.message);
-        return;
     case PEER_FORWARD_END:
-        pack_forward_end(pack, &message->forward_end);
+        pack_of_forwards(pack, message);
         return;
     case PEER_LOST:
         pack_lost(pack, &message->lost);
@@ -344,15 +357,13 @@ static void pack_elements(struct pack *pack, const struct peer_message *message)
         pack_policies(pack, &message->policies);
         return;
     case PEER_SHOWN:
-        pack_bool(pack, message->shown.asks);
-        pack_bin(pack, message->shown.vectors);
+        pack_shown(pack, &message->shown);
         return;
     case PEER_CAUSES:
     case PEER_REMOVALS:
         pack_bin(pack, message->vector);
         return;
     }
-    assert(!"a kind of message between members");
 }
 
 // How many elements there are behind kind and id.

@@ -616,6 +616,8 @@ static void unpack_other(struct unpack *unpack, struct request *request)
         unpack_parked(unpack, &request->parked);
     } else if (request->kind == REQUEST_ERASE) {
         unpack_erase(unpack, &request->erase);
+    } else if (request->kind == REQUEST_CLUSTER) {
+        unpack_cluster(unpack, &request->cluster);
     } else if (request->kind == REQUEST_STRAND) {
         unpack_strand(unpack, &request->strand);
     } else if (request->kind == REQUEST_ACCESS) {
@@ -678,9 +680,6 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
     case REQUEST_NAMESPACES:
         unpack_namespaces(unpack, &request->namespaces);
         return;
-    case REQUEST_CLUSTER:
-        unpack_cluster(unpack, &request->cluster);
-        return;
     case REQUEST_ATTACH:
         unpack_attach(unpack, &request->attach);
         return;
@@ -693,6 +692,7 @@ static void unpack_elements(struct unpack *unpack, struct request *request)
     case REQUEST_SUBSCRIPTIONS:
         unpack_subscriptions(unpack, &request->subscriptions);
         return;
+    case REQUEST_CLUSTER:
     case REQUEST_STRAND:
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:

@@ -640,6 +640,8 @@ static void pack_other(struct pack *pack, const struct request *request, struct 
         pack_envelope(pack, request, out, 0);
         envelope_pack_event_id(pack, request->erase.removal);
         pack_uint(pack, request->erase.timeout_ms);
+    } else if (request->kind == REQUEST_CLUSTER) {
+        pack_cluster(pack, request, out);
     } else if (request->kind == REQUEST_STRAND) {
         pack_strand(pack, request, out);
     } else if (request->kind == REQUEST_ACCESS) {
@@ -705,9 +707,6 @@ static void pack_request(struct pack *pack, const struct request *request, struc
     case REQUEST_NAMESPACES:
         pack_namespaces(pack, request, out);
         break;
-    case REQUEST_CLUSTER:
-        pack_cluster(pack, request, out);
-        break;
     case REQUEST_ATTACH:
         pack_attach(pack, request, out);
         break;
@@ -720,6 +719,7 @@ static void pack_request(struct pack *pack, const struct request *request, struc
     case REQUEST_SUBSCRIPTIONS:
         pack_subscriptions(pack, request, out);
         break;
+    case REQUEST_CLUSTER:
     case REQUEST_STRAND:
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:

@@ -24,8 +24,9 @@ struct cluster_config {
     struct uuid former; // of the backup over which it founds or has founded a cluster; or zero
     uint16_t wanted_actor;
     bool bootstrap;
-    bool is_named;      // the cluster name is not the default
-    bool tests_upgrade; // reads FORMAT_NEXT, but founds a cluster with FORMAT_RELEASED
+    bool is_named;       // the cluster name is not the default
+    bool tests_upgrade;  // founds a cluster with FORMAT_RELEASED
+    uint32_t format_max; // for tests: the highest format that it reads; 0: FORMAT_NEWEST
     bool was_clean;
     bool is_restored; // the data directory was put there since the last run
     bool is_last;     // no other member is left

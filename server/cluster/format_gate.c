@@ -16,7 +16,7 @@ static uint32_t own_format(const struct cluster *cluster)
 
 uint32_t format_gate_newest(const struct cluster *cluster)
 {
-    return cluster->config.tests_upgrade ? FORMAT_NEXT : FORMAT_NEWEST;
+    return cluster->config.format_max ? cluster->config.format_max : FORMAT_NEWEST;
 }
 
 uint32_t format_gate_abilities(const struct cluster *cluster)

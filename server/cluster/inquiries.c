@@ -31,7 +31,7 @@ struct witness {
     link_id link; // of the question; 0: this node's own table
 };
 
-struct search {
+struct tag_search {
     struct list_node link;
     struct inquiry *inquiry; // its verdict is the worst so far
     uint64_t token;
@@ -77,7 +77,7 @@ static void note_answer(struct inquiries *inquiries, link_id link,
 {
     LIST_FOR_EACH(&inquiries->searches, each)
     {
-        struct search *search = container_of(each, struct search, link);
+        struct tag_search *search = container_of(each, struct tag_search, link);
         for (uint32_t i = 0; search->token == answer->token && i < search->count; i++) {
             struct witness *witness = &search->witnesses[i];
             if (witness->state != WITNESS_ASKED || witness->link != link) {
@@ -181,7 +181,8 @@ void inquiries_take_answer(struct peer *peer, const struct peer_tag_answer *answ
     note_answer(&peer->cluster->inquiries, peer->id, answer);
 }
 
-static void add_witness(struct search *search, const struct replica_member *member, bool is_large)
+static void add_witness(struct tag_search *search, const struct replica_member *member,
+                        bool is_large)
 {
     if (search->count > LINKS_MAX || (is_large && !member->is_self && member->link == 0)) {
         note_doubt(search->inquiry, TAG_LATER, member->actor, "has no link to this node");
@@ -191,7 +192,7 @@ static void add_witness(struct search *search, const struct replica_member *memb
     }
 }
 
-static void list_witnesses(const struct inquiries *inquiries, struct search *search)
+static void list_witnesses(const struct inquiries *inquiries, struct tag_search *search)
 {
     const struct replica *replica = inquiries->cluster->replica;
     struct inquiry *inquiry = search->inquiry;
@@ -234,7 +235,7 @@ static struct peer *peer_of_node(const struct cluster *cluster, const struct uui
     return NULL;
 }
 
-static void ask_witness(struct cluster *cluster, struct search *search, struct witness *witness)
+static void ask_witness(struct cluster *cluster, struct tag_search *search, struct witness *witness)
 {
     struct inquiry *inquiry = search->inquiry;
     int64_t waited_ms = (cluster->service->now.ns - inquiry->arrived.ns) / duration_ms(1).ns;
@@ -264,7 +265,7 @@ static void ask_witness(struct cluster *cluster, struct search *search, struct w
 }
 
 // Until when the search waits for this witness.
-static struct instant patience_for(const struct cluster *cluster, const struct search *search,
+static struct instant patience_for(const struct cluster *cluster, const struct tag_search *search,
                                    const struct witness *witness)
 {
     const struct peer *peer = witness->link != 0 ? cluster_peer(cluster, witness->link) : NULL;
@@ -276,7 +277,7 @@ static struct instant patience_for(const struct cluster *cluster, const struct s
 }
 
 // Returns whether the search has ended.
-static bool advance_search(struct inquiries *inquiries, struct search *search)
+static bool advance_search(struct inquiries *inquiries, struct tag_search *search)
 {
     struct cluster *cluster = inquiries->cluster;
     struct inquiry *inquiry = search->inquiry;
@@ -310,7 +311,7 @@ static void return_letter(struct inquiries *inquiries, struct inquiry *inquiry)
     letter_reply(inquiries->cluster->node, &inquiry->letter);
 }
 
-static void step_search(struct inquiries *inquiries, struct search *search)
+static void step_search(struct inquiries *inquiries, struct tag_search *search)
 {
     if (advance_search(inquiries, search)) {
         return_letter(inquiries, search->inquiry);
@@ -322,13 +323,13 @@ static void step_search(struct inquiries *inquiries, struct search *search)
 
 static void begin_search(struct inquiries *inquiries, struct inquiry *inquiry)
 {
-    struct search *search = malloc(sizeof *search);
+    struct tag_search *search = malloc(sizeof *search);
     if (!search) {
         note_doubt(inquiry, TAG_LATER, node_actor(inquiries->cluster->node), "is out of memory");
         return_letter(inquiries, inquiry);
         return;
     }
-    *search = (struct search){.inquiry = inquiry, .token = ++inquiries->last_token};
+    *search = (struct tag_search){.inquiry = inquiry, .token = ++inquiries->last_token};
     list_remove(&inquiry->letter.link);
     list_init(&search->link);
     list_append(&inquiries->searches, &search->link);
@@ -385,7 +386,7 @@ void inquiries_turn(struct inquiries *inquiries)
     inquiries->due = INSTANT_NEVER;
     LIST_FOR_EACH(&inquiries->searches, link)
     {
-        step_search(inquiries, container_of(link, struct search, link));
+        step_search(inquiries, container_of(link, struct tag_search, link));
     }
     while (!list_is_empty(&inquiries->queued) && inquiries->searches_count < SEARCHES_MAX) {
         begin_search(inquiries, inquiry_of(inquiries->queued.next));

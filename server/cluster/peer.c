@@ -463,13 +463,21 @@ static bool take_answer_of_driver(struct peer *peer, const struct peer_answer *a
     return true;
 }
 
-// What is not for the log or for consumers is for the replica to judge.
-static int take_linked(struct peer *peer, const struct peer_message *message)
+static int tell_replica(struct peer *peer, const struct peer_message *message)
 {
     struct replica_event event = {
         .kind = REPLICA_MESSAGE,
         .message = {.link = peer->id, .message = message},
     };
+    if (cluster_tell(peer->cluster, &event)) {
+        peer_end(peer, 0, "out of memory");
+    }
+    return 0;
+}
+
+// What is not for the log or for consumers is for the replica to judge.
+static int take_linked(struct peer *peer, const struct peer_message *message)
+{
     int err = 0;
     follow_format(peer, message->kind == PEER_CHUNKS);
     if (peer->state == PEER_ENDED) {
@@ -536,10 +544,7 @@ static int take_linked(struct peer *peer, const struct peer_message *message)
         peer_end(peer, REFUSAL_PROTOCOL, "unexpected message");
         return ERR_INVALID;
     }
-    if (err == 0 && cluster_tell(peer->cluster, &event)) {
-        peer_end(peer, 0, "out of memory");
-    }
-    return err;
+    return err ? err : tell_replica(peer, message);
 }
 
 static void take_refusal(struct peer *peer, const struct peer_refuse *refusal)

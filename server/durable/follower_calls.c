@@ -15,7 +15,7 @@ enum {
     PAUSE_FACTOR = 50, // an expensive count is valid for this multiple of its duration
 };
 
-struct inquiry {
+struct follower_inquiry {
     struct call *call;
     struct event_id generation;
     struct instant begun; // the running count
@@ -170,7 +170,7 @@ static void answer_with_links(struct call *call)
     queue_answer(call);
 }
 
-static void inquiry_end(struct inquiry *inquiry)
+static void inquiry_end(struct follower_inquiry *inquiry)
 {
     queue_answer(inquiry->call);
     free(inquiry);
@@ -193,7 +193,7 @@ static uint64_t lag_ms_of(const struct durable *durable, const struct follower_c
     return oldest_ms < now_ms ? now_ms - oldest_ms : 0;
 }
 
-static void inquiry_answer(struct inquiry *inquiry, const struct durable *durable,
+static void inquiry_answer(struct follower_inquiry *inquiry, const struct durable *durable,
                            const struct follower_count *parked)
 {
     struct follower_row row = {
@@ -208,14 +208,15 @@ static void inquiry_answer(struct inquiry *inquiry, const struct durable *durabl
 }
 
 // Returns false if the last count is still valid.
-static bool begin_count(struct inquiry *inquiry, const struct follower_count *last)
+static bool begin_count(struct follower_inquiry *inquiry, const struct follower_count *last)
 {
     inquiry->begun = inquiry->call->attachments->service->now;
     inquiry->bounds = (struct lag_bounds){.steps_max = COUNT_STEPS_MAX, .oldest_ms = UINT64_MAX};
     return instant_reached(last->valid_until, inquiry->begun);
 }
 
-static struct follower_count end_count(const struct inquiry *inquiry, int err, uint64_t events)
+static struct follower_count end_count(const struct follower_inquiry *inquiry, int err,
+                                       uint64_t events)
 {
     const struct attachments *attachments = inquiry->call->attachments;
     struct follower_count count = {
@@ -235,7 +236,7 @@ static struct follower_count end_count(const struct inquiry *inquiry, int err, u
 
 static void parked_counted(void *context, int err, uint64_t events)
 {
-    struct inquiry *inquiry = context;
+    struct follower_inquiry *inquiry = context;
     struct durable *durable = find_follower(inquiry->call);
     if (!durable) {
         inquiry_end(inquiry);
@@ -245,7 +246,7 @@ static void parked_counted(void *context, int err, uint64_t events)
     inquiry_answer(inquiry, durable, &durable->follower.parked);
 }
 
-static void count_parked(struct inquiry *inquiry, struct durable *durable)
+static void count_parked(struct follower_inquiry *inquiry, struct durable *durable)
 {
     struct subscription_definition definition;
     struct position replayed = {0};
@@ -262,7 +263,7 @@ static void count_parked(struct inquiry *inquiry, struct durable *durable)
 
 static void lag_counted(void *context, int err, uint64_t events)
 {
-    struct inquiry *inquiry = context;
+    struct follower_inquiry *inquiry = context;
     struct durable *durable = find_follower(inquiry->call);
     if (!durable) {
         inquiry_end(inquiry);
@@ -277,7 +278,7 @@ static void lag_counted(void *context, int err, uint64_t events)
 
 static void inquiry_begin(struct call *call, struct durable *durable)
 {
-    struct inquiry *inquiry = calloc(1, sizeof *inquiry);
+    struct follower_inquiry *inquiry = calloc(1, sizeof *inquiry);
     if (!inquiry) {
         call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
         queue_answer(call);

@@ -160,10 +160,10 @@ static bool may_have_dropped(const struct commit_tags *tags, const struct append
            (int64_t)(dropped_ms - tags->started_ms) + TRANSIT_MS_MAX >= tag->sent_ms;
 }
 
-static int judge(const struct commit_tags *tags, struct append *append)
+static int judge_attempt(const struct commit_tags *tags, struct append *append)
 {
     const struct lane_attempt *attempt = &append->tag.attempt;
-    const struct lane *lane = lane_table_find(tags->lanes, &attempt->lane);
+    const struct lane_entry *lane = lane_table_find(tags->lanes, &attempt->lane);
     if (lane && lane->stored == attempt->first && lane->digest == append->tag.digest) {
         CODE_PROBE(true, "a repeat finds its produce");
         append->first = lane->id.counter;
@@ -189,7 +189,7 @@ int commit_find_tag(struct store *store, struct append *append)
     if (load_table(store, append) || lane_table_reserve(tags->lanes)) {
         return ERR_MEMORY;
     }
-    append->result = judge(tags, append);
+    append->result = judge_attempt(tags, append);
     return 0;
 }
 
@@ -197,8 +197,8 @@ void commit_note_tag(struct store *store, const struct append *append)
 {
     struct commit_tags *tags = &store->commit->tags;
     const struct lane_attempt *attempt = &append->tag.attempt;
-    const struct lane *known = lane_table_find(tags->lanes, &attempt->lane);
-    struct lane lane = known ? *known : (struct lane){.name = attempt->lane};
+    const struct lane_entry *known = lane_table_find(tags->lanes, &attempt->lane);
+    struct lane_entry lane = known ? *known : (struct lane_entry){.name = attempt->lane};
     bool is_question = append->kind == APPEND_SHUT_OUT;
     lane.seen = attempt->number;
     lane.time_ms = MAX(lane_table_newest_ms(tags->lanes), time_of(tags, append));

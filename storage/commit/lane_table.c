@@ -10,7 +10,7 @@
 #include "proto/base/list.h"
 
 struct lane_slot {
-    struct lane lane;
+    struct lane_entry lane;
     struct list_node link; // of its kind
     struct lane_slot *next_in_bucket;
     struct lane_page *page;
@@ -80,7 +80,7 @@ static struct lane_slot *find_slot(const struct lane_table *table, const struct 
     return slot;
 }
 
-const struct lane *lane_table_find(const struct lane_table *table, const struct hash128 *name)
+const struct lane_entry *lane_table_find(const struct lane_table *table, const struct hash128 *name)
 {
     const struct lane_slot *slot = find_slot(table, name);
     return slot ? &slot->lane : NULL;
@@ -168,7 +168,7 @@ static void make_room_for_repeat(struct lane_table *table)
     table->counts[false]++;
 }
 
-void lane_table_put(struct lane_table *table, const struct lane *lane)
+void lane_table_put(struct lane_table *table, const struct lane_entry *lane)
 {
     assert(lane->time_ms != 0);
     struct lane_slot *slot = find_slot(table, &lane->name);
@@ -208,7 +208,7 @@ uint64_t lane_table_newest_ms(const struct lane_table *table)
 enum { ID_AT = 48, REPEAT_AT = ID_AT + EVENT_ID_KEY_LENGTH };
 static_assert(REPEAT_AT + 1 == LANE_LENGTH, "the flag is the last byte");
 
-static void lane_encode(const struct lane *lane, uint8_t out[LANE_LENGTH])
+static void lane_encode(const struct lane_entry *lane, uint8_t out[LANE_LENGTH])
 {
     memcpy(out, lane->name.bytes, sizeof lane->name.bytes);
     store_be64(out + 16, lane->seen);
@@ -219,9 +219,9 @@ static void lane_encode(const struct lane *lane, uint8_t out[LANE_LENGTH])
     out[REPEAT_AT] = lane->has_repeat;
 }
 
-static struct lane lane_decode(const uint8_t *encoded)
+static struct lane_entry lane_decode(const uint8_t *encoded)
 {
-    struct lane lane = {
+    struct lane_entry lane = {
         .seen = load_be64(encoded + 16),
         .stored = load_be64(encoded + 24),
         .digest = load_be64(encoded + 32),

@@ -13,7 +13,7 @@ enum {
     LANE_PAGE_BYTES_MAX = LANE_PAGE_SLOTS * LANE_LENGTH,
 };
 
-struct lane {
+struct lane_entry {
     struct hash128 name;
     uint64_t seen;      // the highest attempt
     uint64_t stored;    // the first attempt of the last produce that was stored; 0: none
@@ -35,7 +35,8 @@ int lane_table_load_page(struct lane_table *table, uint32_t number, struct bytes
 int lane_table_end_loading(struct lane_table *table) MUST_CHECK; // ERR_MEMORY
 
 // NULL: the table lacks it. The lane is valid until the next change.
-const struct lane *lane_table_find(const struct lane_table *table, const struct hash128 *name);
+const struct lane_entry *lane_table_find(const struct lane_table *table,
+                                         const struct hash128 *name);
 
 // Whether one more lane may get `has_repeat`.
 bool lane_table_has_room_for_repeat(const struct lane_table *table, uint64_t now_ms);
@@ -44,7 +45,7 @@ bool lane_table_has_room_for_repeat(const struct lane_table *table, uint64_t now
 int lane_table_reserve(struct lane_table *table) MUST_CHECK;
 
 // Replaces or adds the lane, which may drop the oldest lane of its kind.
-void lane_table_put(struct lane_table *table, const struct lane *lane);
+void lane_table_put(struct lane_table *table, const struct lane_entry *lane);
 
 // The table has every lane that was used after this time. 0: it has all.
 uint64_t lane_table_dropped_ms(const struct lane_table *table);

@@ -198,11 +198,10 @@ struct index_rows {
     bool is_newest_noted;
     struct row_tail *tail; // NULL: all rows are in the batch or on the disk
     struct key_table keys;
-    struct numbered_names *names;  // see index_report_names; may be NULL
-    index_key_doubled *on_doubled; // may be NULL
-    void *context;
-    struct row_watermark shown;  // under the index's lock
-    struct row_tail *shown_tail; // likewise; NULL or a reference to `tail`
+    struct numbered_names *names; // see index_report_names; may be NULL
+    struct buffer *doubled;       // see index_report_doubled_keys; may be NULL
+    struct row_watermark shown;   // under the index's lock
+    struct row_tail *shown_tail;  // likewise; NULL or a reference to `tail`
 };
 
 struct index {

@@ -134,17 +134,6 @@ uint64_t key_row_hash(const struct key_table *table, struct bytes name, const ui
     return hash64_keyed(bytes_of(key, KEY_HASH_LENGTH), hash64_keyed(name, table->seed));
 }
 
-bool key_row_accepts(const struct key_row *key, const struct row_reader *reader,
-                     const struct row *row)
-{
-    for (uint32_t i = 0; i < key->ignored_count; i++) {
-        if (event_id_compare(key->ignored[i], row->id) == 0) {
-            return false;
-        }
-    }
-    return !reader || row_reader_sees(reader, row);
-}
-
 // --- The filter --------------------------------------------------------------------------------
 
 // Sorted hashes go through the filter from front to back.

@@ -21,10 +21,6 @@ struct key_row {
     uint32_t ignored_count;
 };
 
-// Whether a search may find this row of the key. Without a reader, it finds any row.
-bool key_row_accepts(const struct key_row *key, const struct row_reader *reader,
-                     const struct row *row);
-
 // Readers use `seed`, `has_single_rows` and the filter, which are replaced only while the index is
 // emptied.
 struct key_table {

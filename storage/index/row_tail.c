@@ -12,6 +12,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
+#include "storage/index/run_search.h"
 
 enum {
     WORD_BYTES = 8,     // positions count words; position 0 means none
@@ -428,6 +429,17 @@ void row_tail_prefetch_key(const struct row_tail *tail, uint64_t hash)
 }
 
 // A key that was added again lies further along the probe.
+bool key_row_accepts(const struct key_row *key, const struct row_reader *reader,
+                     const struct row *row)
+{
+    for (uint32_t i = 0; i < key->ignored_count; i++) {
+        if (event_id_compare(key->ignored[i], row->id) == 0) {
+            return false;
+        }
+    }
+    return !reader || row_reader_sees(reader, row);
+}
+
 bool row_tail_find_key(const struct row_tail *tail, struct key_row *wanted,
                        const struct row_reader *reader)
 {

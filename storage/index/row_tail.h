@@ -49,6 +49,10 @@ struct run_pair row_tail_find_runs(const struct row_tail *tail, struct bytes nam
 
 void row_tail_prefetch_key(const struct row_tail *tail, uint64_t hash);
 
+// Whether a search may find this row of the key. Without a reader, it finds any row.
+bool key_row_accepts(const struct key_row *key, const struct row_reader *reader,
+                     const struct row *row);
+
 // Sets key->row to the newest row of the key that key_row_accepts, if there is one.
 bool row_tail_find_key(const struct row_tail *tail, struct key_row *key,
                        const struct row_reader *reader);

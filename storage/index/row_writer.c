@@ -39,10 +39,9 @@ void index_report_names(struct index *index, struct numbered_names *names)
     index->rows.names = names;
 }
 
-void index_report_doubled_keys(struct index *index, index_key_doubled *on_doubled, void *context)
+void index_report_doubled_keys(struct index *index, struct buffer *doubled)
 {
-    index->rows.on_doubled = on_doubled;
-    index->rows.context = context;
+    index->rows.doubled = doubled;
 }
 
 int index_list_numbered(struct index *index, struct buffer *next, size_t count_max)
@@ -184,9 +183,10 @@ static int report_doubled_key(struct index *index, struct key_row key)
     const struct event_id id = key.row.id;
     const struct row_reader reader = {
         .index = index, .tail = index->rows.tail, .watermark.vector = index->added.vector};
-    int result = index->rows.on_doubled ? key_table_find(&reader, &key) : KEY_NOT_FOUND;
+    int result = index->rows.doubled ? key_table_find(&reader, &key) : KEY_NOT_FOUND;
     if (result == 0 && key.row.id.actor != id.actor) {
-        index->rows.on_doubled(index->rows.context, key.row.id, id);
+        const struct doubled_key pair = {.earlier = key.row.id, .later = id};
+        return buffer_append(index->rows.doubled, bytes_of(&pair, sizeof pair));
     }
     return result < 0 ? result : 0;
 }

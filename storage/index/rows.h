@@ -26,10 +26,14 @@ struct event_id index_newest_row(const struct index *index);
 
 // From now on, the index tells `names` of the events that it adds. The table must outlive it.
 void index_report_names(struct index *index, struct numbered_names *names);
-// From now on, the index reports each local key that it has from another actor already. The earlier
-// event may be gone.
-typedef void index_key_doubled(void *context, struct event_id earlier, struct event_id later);
-void index_report_doubled_keys(struct index *index, index_key_doubled *on_doubled, void *context);
+// Two events of different actors have the same local key. The earlier one may be gone.
+struct doubled_key {
+    struct event_id earlier;
+    struct event_id later;
+};
+
+// From now on, the index appends a struct doubled_key to `doubled` for each such pair.
+void index_report_doubled_keys(struct index *index, struct buffer *doubled);
 // Adds the namespaces of up to `count_max` stored blocks of rows to that table. It continues at the
 // key in `next`, which is empty at first, and again after the last row. Errors of row_reader_find.
 int index_list_numbered(struct index *index, struct buffer *next, size_t count_max) MUST_CHECK;

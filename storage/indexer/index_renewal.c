@@ -5,7 +5,6 @@
 #include "proto/base/limits.h"
 #include "storage/index/rows.h"
 #include "storage/indexer/indexer_state.h"
-#include "storage/read/remaining.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
@@ -124,34 +123,6 @@ static bool index_is_of_log(struct store *store)
     return is_same;
 }
 
-// A key may be used again once its event is gone. The log gets fewer lines as the count grows.
-static void note_doubled_key(void *context, struct event_id earlier, struct event_id later)
-{
-    enum { ALWAYS_LOGGED = 100 };
-    struct store *store = context;
-    struct remaining remaining = {.store = store, .hides_by = gone_serial(store->gone)};
-    bool is_doubled = remaining_has_any(&remaining, earlier, 1);
-    remaining_deinit(&remaining);
-    uint64_t count = is_doubled ? atomic_fetch_add(&store->indexer->keys_doubled, 1) + 1 : 0;
-    if (!is_doubled || !store->config.warn || (count > ALWAYS_LOGGED && (count & (count - 1)))) {
-        return;
-    }
-    char ids[2][EVENT_ID_TEXT_LENGTH + 1];
-    struct reason text;
-    event_id_format(earlier, ids[0]);
-    event_id_format(later, ids[1]);
-    reason_set(&text, 0,
-               "events %s and %s have the same local key, because two nodes got it before they "
-               "heard of each other (%llu such keys since the start): `weir rm` removes one",
-               ids[0], ids[1], (unsigned long long)count);
-    store->config.warn(store->config.warn_context, text.text);
-}
-
-uint64_t store_keys_doubled(const struct store *store)
-{
-    return atomic_load(&store->indexer->keys_doubled);
-}
-
 int store_open_index(struct store *store, bool is_other_log)
 {
     struct reason why;
@@ -161,7 +132,7 @@ int store_open_index(struct store *store, bool is_other_log)
         return result;
     }
     index_report_names(store->index, store->numbered_names);
-    index_report_doubled_keys(store->index, note_doubled_key, store);
+    index_report_doubled_keys(store->index, &store->indexer->doubled);
     if (index_has_failed(store->index)) {
         atomic_store(&store->indexer->lost, ERR_IO);
         atomic_store(&store->indexer->is_broken, true);

@@ -154,6 +154,7 @@ static int indexer_add_late(struct store *store, struct damaged_chunk chunk)
     }
     if (result == 0) {
         result = index_add_late(store->index, &header, body, buffer_bytes(&note));
+        indexer_report_doubled_keys(store);
     }
     if (result == 0) {
         key_tally_forget(store->keys);
@@ -190,6 +191,7 @@ static int indexer_add_chunk(struct store *store, uint64_t ordinal,
     int result = chunk_body(header, chunk, &store->indexer->scratch, &body);
     if (result == 0) {
         result = index_add(store->index, ordinal, header, body);
+        indexer_report_doubled_keys(store);
     }
     if (result == 0) {
         uint32_t numbers[CHUNK_EVENTS_MAX];

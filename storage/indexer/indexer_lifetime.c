@@ -31,6 +31,7 @@ void indexer_close(struct store *store)
     buffer_deinit(&indexer->listing.next);
     buffer_deinit(&indexer->chunk);
     buffer_deinit(&indexer->scratch);
+    buffer_deinit(&indexer->doubled);
     pthread_mutex_destroy(&indexer->lock);
     pthread_mutex_destroy(&indexer->old.lock);
     pthread_cond_destroy(&indexer->changed);

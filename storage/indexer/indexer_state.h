@@ -36,6 +36,7 @@ struct indexer {
     bool is_flush_due;             // something has waited long enough
     struct timespec flush_due;     // monotonic; tv_sec 0: nothing waits
     uint64_t unflushed_events;     // added since the last flush
+    struct buffer doubled;         // see index_report_doubled_keys
     _Atomic uint64_t keys_doubled; // see store_keys_doubled
     _Atomic uint64_t system_names; // the number of system namespaces in the index
 
@@ -83,3 +84,6 @@ void index_rebuild_delete_old(struct store *store); // any thread
 
 // Looks for emptied names, if that is due. Returns whether it did any work.
 bool index_survey_step(struct store *store);
+
+// Call it after the index has taken chunks.
+void indexer_report_doubled_keys(struct store *store);

@@ -5,6 +5,8 @@
 //   numbered    a produce that expects any version; its events share a namespace
 //   parts       a transaction with a numbered part for each event
 //   replicated  a plain produce that waits for two replicas
+//   single      a plain produce that asks for one replica
+//   default     a plain produce that names no replicas
 //   plain       a transaction with one plain part
 #define _GNU_SOURCE
 #include <poll.h>
@@ -14,7 +16,7 @@
 #include "tests/bench/sockets.h"
 
 enum { STREAMS = 1000, DATA_BYTES = 100, WRITERS_MAX = 256, NAME_BYTES = 32 };
-enum kind { NUMBERED, PARTS, REPLICATED, PLAIN, KINDS_COUNT };
+enum kind { NUMBERED, PARTS, REPLICATED, SINGLE, DEFAULT, PLAIN, KINDS_COUNT };
 
 struct load {
     enum kind kind;
@@ -27,7 +29,8 @@ struct load {
 
 static void load_init(struct load *load, const char *kind, size_t count)
 {
-    static const char *const KINDS[] = {"numbered", "parts", "replicated", "plain"};
+    static const char *const KINDS[] = {"numbered", "parts",   "replicated",
+                                        "single",   "default", "plain"};
     for (load->kind = 0; strcmp(KINDS[load->kind], kind) != 0;) {
         require(++load->kind < KINDS_COUNT, "the kind is unknown");
     }
@@ -64,9 +67,9 @@ static void send_request(struct load *load, struct weir *weir)
     const struct weir_produce_options options = {
         .size = sizeof options,
         .expect = load->kind == NUMBERED ? WEIR_EXPECT_ANY : WEIR_EXPECT_NO_NUMBER,
-        .replicas = load->kind == REPLICATED ? 2 : 0,
+        .replicas = load->kind == REPLICATED ? 2 : load->kind == SINGLE,
     };
-    int err = load->kind == NUMBERED || load->kind == REPLICATED
+    int err = load->kind != PARTS && load->kind != PLAIN
                   ? weir_produce(weir, load->drafts, load->count, &options, NULL)
                   : weir_transact(weir, load->parts, load->kind == PARTS ? load->count : 1,
                                   &options, NULL);

@@ -59,7 +59,9 @@ TABLE = {
     "storage/commit": PART_OF_LOG
     + ["storage/indexer/indexer.h", "storage/causal/holdback.h", "storage/causal/relayed_events.h"]
     + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "timer_lists", "ttl_list"),
-    "storage/indexer": PART_OF_LOG + ["storage/read/readers.h"] + removal("gone"),
+    "storage/indexer": PART_OF_LOG
+    + ["storage/read/readers.h", "storage/read/remaining.h"]  # a doubled key's event may be gone
+    + removal("gone"),
     "storage/read": PART_OF_LOG
     + ["storage/indexer/indexer.h", "storage/read.h"]
     + ["storage/index/calendar.h", "storage/timers_query.h"]
@@ -83,6 +85,7 @@ TABLE = {
     + session("access/token_log", "access/token_usage")
     + session("produce/missing_causes", "produce/numbered", "produce/numbered_request")
     + session("produce/produce", "produce/produce_pace", "produce/produce_queue")
+    + session("produce/inquiry", "produce/local_key", "produce/replica_wait")
     + session("produce/refusals", "query/number_lookup", "query/query")
     + session("subscription/kept", "subscription/subscription"),
     "server/session/access": PART_OF_SESSION
@@ -91,8 +94,9 @@ TABLE = {
     "server/session/produce": PART_OF_SESSION
     + ["storage/store.h", "storage/causal/relayed_events.h"]
     + ["storage/numbered_names.h"]  # a produce asks it without a read
+    + ["storage/row_lookup.h"]  # for local keys
     + session("access/audit")  # only the verdict says what a trim has removed
-    + session("access/access", "waiter"),
+    + session("access/access", "letter", "timer", "waiter"),
     "server/session/query": PART_OF_SESSION
     + ["storage/store.h", "storage/row_lookup.h", "storage/timers_query.h"]
     + session("access/access", "block_run", "stripping", "waiter"),

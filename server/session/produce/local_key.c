@@ -72,7 +72,7 @@ static struct local_key **find_claim(struct node *node, const struct local_key *
     return at;
 }
 
-static bool claim(struct local_key *key)
+static bool claim_key(struct local_key *key)
 {
     struct node *node = key->session->service->node;
     pthread_mutex_lock(&node->claims.lock);
@@ -86,7 +86,7 @@ static bool claim(struct local_key *key)
     return is_free || IS_PLANTED(PLANTED_LOCAL_KEY_UNCLAIMED);
 }
 
-static void release(struct local_key *key)
+static void release_key(struct local_key *key)
 {
     struct node *node = key->session->service->node;
     pthread_mutex_lock(&node->claims.lock);
@@ -113,7 +113,7 @@ void local_key_free(struct local_key *key)
     }
     timer_clear(&key->session->service->timers, &key->poll);
     if (key->state != KEY_UNCLAIMED) {
-        release(key);
+        release_key(key);
     }
     if (key->state == KEY_READING) {
         key->read->key = NULL;
@@ -182,7 +182,7 @@ int local_key_advance(struct local_key *key, struct row *row_out, struct reason 
 {
     struct service *service = key->session->service;
     int err = 0;
-    if (key->state == KEY_UNCLAIMED && claim(key)) {
+    if (key->state == KEY_UNCLAIMED && claim_key(key)) {
         timer_clear(&service->timers, &key->poll);
         err = look_up(key);
     } else if (key->state == KEY_UNCLAIMED) {

@@ -58,7 +58,10 @@ def simultaneous_produces_of_one_key_store_one_event(folder):
 @test
 def local_keys_and_the_keys_of_the_leader_do_not_meet(folder):
     server = Server(folder)
-    for key, targets in (("k", ["/events/a?local", "/events/a"]), ("l", ["/events/a", "/events/a?local"])):
+    for key, targets in (
+        ("k", ["/events/a?local", "/events/a"]),
+        ("l", ["/events/a", "/events/a?local"]),
+    ):
         originals = [send(server, key, target) for target in targets]
         expect_equal([answer["repeated"] for answer in originals], [False, False], "repeated")
         for target, original in zip(targets, originals):

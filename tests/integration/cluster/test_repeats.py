@@ -25,7 +25,9 @@ class Lane:
         if attempt > first:
             words.append("repeat=" + ".".join(["5", *asks]))
         target = "/events/a?" + "&".join(words)
-        return post(node, target, data, {"Weir-Tag": f"{self.name}.{first}.{attempt}"}, status).json()
+        return post(
+            node, target, data, {"Weir-Tag": f"{self.name}.{first}.{attempt}"}, status
+        ).json()
 
     def fails(self, node, first, attempt, asks=(), **more):
         """Returns the type of the problem."""
@@ -106,7 +108,9 @@ def another_node_asks_the_first(folder):
             everywhere = lane.send(cluster[3], 1, 3, asks, data="found", query="replicas=3")
             expect_found(everywhere, original)
             expect_equal(everywhere["nodes"], 3, "the copies of a found produce")
-            expect_equal(lane.send(cluster[2], 4, 5, asks, data="new")["repeated"], False, "repeated")
+            expect_equal(
+                lane.send(cluster[2], 4, 5, asks, data="new")["repeated"], False, "repeated"
+            )
             cluster[1].kill()
             cluster[1].start()
             cluster.wait_ready()

@@ -176,7 +176,7 @@ static void hide_abilities(uint8_t *hello)
     enum { AT = FRAME_HEADER_LENGTH + 3 + 4 + 1, TYPE_UINT32 = 0xce };
     ck_assert_uint_eq(hello[AT - 1], TYPE_UINT32);
     ck_assert_uint_eq(load_be32(hello + AT) & PEER_ABILITIES, PEER_ABILITIES);
-    store_be32(hello + AT, PEER_ABILITIES);
+    store_be32(hello + AT, PEER_ABILITIES | PEER_READS_NEXT_FORMAT);
 }
 
 // Moves what one side sends to the other. Returns whether anything moved.
@@ -446,6 +446,7 @@ void cluster_node_open(struct cluster_fixture *fixture, unsigned index, uint16_t
         .secret = secret ? bytes_of_text(secret) : bytes_of(NULL, 0),
         .must_encrypt = node->must_encrypt,
         .tests_upgrade = node->tests_upgrade,
+        .format_max = node->format_max,
         .is_restored = node->is_restored,
         .save_identity = save_identity,
         .own_directory = own_directory,
@@ -510,7 +511,7 @@ void cluster_produce(struct cluster_fixture *fixture, unsigned index, unsigned c
     const struct request request = {
         .kind = REQUEST_PRODUCE,
         .id = ++node->request_id,
-        .produce = {.events = buffer_bytes(&events), .events_count = count},
+        .produce = {.events = buffer_bytes(&events), .events_count = count, .replicas = 1},
     };
     ck_assert_int_eq(session_submit(node->session, &request, fixture->now), 0);
     node->is_woken = true;

@@ -41,6 +41,7 @@ struct cluster_node {
     bool has_tls;         // it can encrypt links
     bool must_encrypt;    // and takes no others; set before it is opened
     bool tests_upgrade;   // see struct cluster_config; likewise
+    uint32_t format_max;  // likewise
     bool only_reads;      // it has no cluster; likewise
     bool may_fail;        // to get its cluster; `has_failed`: it did
     bool has_failed;

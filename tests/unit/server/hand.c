@@ -286,7 +286,7 @@ void hand_link_up(void)
             {
                 .version_min = 1,
                 .version_max = 1,
-                .abilities = PEER_ABILITIES,
+                .abilities = PEER_ABILITIES | PEER_READS_NEXT_FORMAT,
                 .actor = 2,
                 .runs_count = 1,
                 .run_number = 1,

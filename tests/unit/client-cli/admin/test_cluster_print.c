@@ -132,12 +132,12 @@ START_TEST(a_cluster_without_voters_is_told_when_they_are_chosen)
 {
     struct sample sample;
     sample_init(&sample);
-    sample.status.format = 4;
+    sample.status.format = 5;
     sample.status.may_produce = true;
     sample.members[0] = SELF;
     sample.members[1] = GONE;
     sample.table.members_count = 2;
-    ck_assert(tells(&sample, "Format:    4\nVoters:    none chosen yet\n"));
+    ck_assert(tells(&sample, "Format:    5\nVoters:    none chosen yet\n"));
     sample.members[sample.table.members_count++] = LAGGING;
     ck_assert(!tells(&sample, "they are chosen"));
     sample.members[1] = LAGGING;

@@ -120,7 +120,7 @@ START_TEST(refuses_what_contradicts_itself)
     refuses("", ERR_FOREIGN);
     refuses("something else\n", ERR_FOREIGN);
     refuses("weir backup x\n", ERR_FOREIGN);
-    refuses("weir backup 5\nwhatever\n", ERR_VERSION);
+    refuses("weir backup 6\nwhatever\n", ERR_VERSION);
     refuses("weir backup 1\n", ERR_CORRUPT);
     refuses("weir backup 1\r\n", ERR_CORRUPT);
     static const char *const wrong[] = {

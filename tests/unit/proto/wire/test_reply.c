@@ -254,7 +254,7 @@ START_TEST(every_error_has_a_name_of_its_own)
             ck_assert_str_ne(name, wire_error_name((enum wire_error)other));
         }
     }
-    ck_assert_uint_eq(named, 31);
+    ck_assert_uint_eq(named, 33);
     ck_assert_str_eq(wire_error_name(WIRE_INVALID_GLOB), "invalid_glob");
 }
 END_TEST

@@ -150,14 +150,15 @@ END_TEST
 static size_t optional_elements(struct bytes message)
 {
     switch (message.data[1]) {
-    case REQUEST_PRODUCE: // replicas, their timeout, last id, separate
-        return 4;
+    case REQUEST_PRODUCE: // replicas, their timeout, last id, separate, tag, local key
+        return 6;
     case REQUEST_NUMBERED: // steps, last id
     case REQUEST_ATTACH:   // client, rights
     case REQUEST_TAKE:     // events per key, bytes at most
         return 2;
     case REQUEST_SUBSCRIBE:     // accounted
     case REQUEST_HELLO:         // token
+    case REQUEST_PING:          // last id
     case REQUEST_SUBSCRIPTIONS: // rights
     case REQUEST_REMOVE:        // clock
     case REQUEST_RETENTION:     // LIST: the client reads done-by
@@ -174,6 +175,8 @@ static size_t required_elements(struct bytes message)
     case REQUEST_RETENTION:
         ck_assert_int_eq(request_decode(message, &request, NULL), 0);
         return request.retention.policy.done_by.length > 0 ? 11 : 9;
+    case REQUEST_PING:
+        return 2;
     case REQUEST_SUBSCRIBE:
         return 4;
     case REQUEST_PRODUCE:

@@ -1,5 +1,4 @@
-// The gate between the last release's format and the next. A node with `tests_upgrade` reads the
-// next format, and one without stands for the last release.
+// The gate between the last release's format and the next.
 
 #include "server/cluster/cluster_state.h"
 #include "tests/unit/check_main.h"
@@ -14,7 +13,8 @@ static void restart(unsigned index, bool reads_next)
     if (fixture.nodes[index].is_open) {
         cluster_node_close(&fixture, index);
     }
-    fixture.nodes[index].tests_upgrade = reads_next;
+    fixture.nodes[index].tests_upgrade = true;
+    fixture.nodes[index].format_max = reads_next ? FORMAT_NEXT : FORMAT_RELEASED;
     cluster_node_open(&fixture, index, 0, NULL);
 }
 

@@ -19,7 +19,7 @@ static const struct peer_message HAND_HELLO = {
         {
             .version_min = 1,
             .version_max = 1,
-            .abilities = PEER_ABILITIES,
+            .abilities = PEER_ABILITIES | PEER_READS_NEXT_FORMAT,
             .node = {{1}},
             .runs_count = 1,
             .run_number = 1,
@@ -602,7 +602,11 @@ START_TEST(a_node_that_lacks_any_common_ability_is_refused_after_its_proof)
     bool is_common = 0x2fbf7 >> _i & 1; // the last release looks for each of these bits
     hello.hello.abilities &= ~(1U << _i);
     hello.hello.server_version = bytes_of_text("weir x");
-    begin(&fixture, 1, NULL);
+    scripted = (struct scripted){0};
+    cluster_fixture_init(&fixture, 1, 1);
+    fixture.nodes[0].tests_upgrade = true; // so its format needs no further ability
+    cluster_node_open(&fixture, 0, 1, NULL);
+    cluster_settle(&fixture);
     const struct frontend_config config = {
         .service = fixture.nodes[0].service, .peer_name = "hand:1", .is_local = true};
     ck_assert_int_eq(FRONTEND_PEER.open(&config, &frontend), 0);

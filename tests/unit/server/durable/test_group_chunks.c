@@ -24,7 +24,7 @@ static void client_open(struct client *client, uint32_t features)
 {
     *client = (struct client){0};
     ck_assert_int_eq(session_open(fixture.nodes[0].service, &fixture, &client->session), 0);
-    session_set_features(client->session, features);
+    session_set_features(client->session, features | FEATURE_NUMBERS);
 }
 
 static void submit(struct client *client, const struct request *request)

@@ -52,7 +52,8 @@ static uint64_t stored(struct client *client, uint64_t id)
 {
     client_run(client);
     const struct answer_copy *answer = client_answer(client, id);
-    ck_assert(!answer || (answer->kind == REPLY_PRODUCED && answer->produced.remarks == 0));
+    ck_assert(!answer || (answer->kind == REPLY_PRODUCED &&
+                          (answer->produced.remarks & ~REMARK_ONE_COPY) == 0));
     return answer ? answer->produced.first.counter : 0;
 }
 
