@@ -119,3 +119,4 @@ nav:
           - internals/decisions/11-derived-tokens.md
           - internals/decisions/12-causal-order.md
           - internals/decisions/13-timers.md
+          - internals/decisions/14-plain-produces.md

@@ -66,23 +66,6 @@ static void publish_retired(struct cluster *cluster)
     }
 }
 
-// Without memory, the next look tries again.
-static void publish_seals(struct cluster *cluster)
-{
-    cluster_publish_seal_spread(cluster);
-    struct replica_member member;
-    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
-        replica_member_at(cluster->replica, i, &member);
-        if (member.state == MEMBER_GONE) {
-            (void)!store_note_seal(cluster->node->store, member.actor, member.seal);
-            cluster_refold_note_seal(cluster, member.actor, member.seal);
-            (void)!store_hide_tail(cluster->node->store, member.actor,
-                                   member.is_tail_hidden ? member.seal : COUNTER_MAX);
-        }
-    }
-    cluster_publish_known_seals(cluster);
-}
-
 // Members change rarely: counted again when their number does, or some time has passed.
 static uint32_t members_now(struct cluster *cluster)
 {
@@ -95,7 +78,7 @@ static uint32_t members_now(struct cluster *cluster)
         atomic_store(&cluster->node->view.members, active > 0 ? active : 1);
         cluster_publish_alarms(cluster);
         cluster_share_alarms(cluster);
-        publish_seals(cluster);
+        cluster_publish_seals(cluster);
     }
     return atomic_load(&cluster->node->view.members);
 }

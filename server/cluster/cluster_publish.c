@@ -135,3 +135,20 @@ void cluster_nudge(struct node *node)
         mailbox_wake(node);
     }
 }
+
+// Without memory, the next look tries again.
+void cluster_publish_seals(struct cluster *cluster)
+{
+    cluster_publish_seal_spread(cluster);
+    struct replica_member member;
+    for (uint32_t i = 0; i < replica_members_count(cluster->replica); i++) {
+        replica_member_at(cluster->replica, i, &member);
+        if (member.state == MEMBER_GONE) {
+            (void)!store_note_seal(cluster->node->store, member.actor, member.seal);
+            cluster_refold_note_seal(cluster, member.actor, member.seal);
+            (void)!store_hide_tail(cluster->node->store, member.actor,
+                                   member.is_tail_hidden ? member.seal : COUNTER_MAX);
+        }
+    }
+    cluster_publish_known_seals(cluster);
+}

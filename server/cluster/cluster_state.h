@@ -660,6 +660,7 @@ bool cluster_publish_copies(struct cluster *cluster, uint32_t members); // both;
 
 // --- cluster_publish.c ---------------------------------------------------------------------------
 
+void cluster_publish_seals(struct cluster *cluster);
 bool cluster_publish_held_by(struct cluster *cluster, uint32_t members); // true: it has changed
 void cluster_publish_majority(struct cluster *cluster);
 void cluster_publish_why_not(struct cluster *cluster);

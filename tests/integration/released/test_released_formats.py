@@ -47,8 +47,6 @@ def a_stopped_cluster_reads_whole_and_has_format_4(folder: str, version: str) ->
             expect_equal(node.cluster_status()["format"], NEWEST_FORMAT, "the format")
         for number, node in cluster.nodes.items():
             use_newest_features(node, f"/newest/{number}")
-        said = cluster[1].weir("cluster", "upgrade", "--yes").stdout
-        expect("already has format 4" in said, "the upgrade did something", said)
         for node in cluster.nodes.values():
             node.stop()
             expect_equal(logged_raises(node), raises, "the log of the first start")
@@ -57,6 +55,10 @@ def a_stopped_cluster_reads_whole_and_has_format_4(folder: str, version: str) ->
         cluster.check_same_events()
         for node in cluster.nodes.values():
             expect_equal(logged_raises(node), [], "the log of the second start")
+        said = cluster[1].weir("cluster", "upgrade", "--yes").stdout
+        expect("now has format 5" in said, "the upgrade did nothing", said)
+        cluster.wait_equal()
+        cluster.check_same_events()
 
 
 @each_recording

@@ -347,7 +347,7 @@ def claim_format_3(location):
     checksum = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
     checksum.argtypes, checksum.restype = (ctypes.c_char_p, ctypes.c_size_t), ctypes.c_uint64
     path = pathlib.Path(location, "backup")
-    head = path.read_bytes().partition(b"check ")[0].replace(b"backup 4", b"backup 3", 1)
+    head = path.read_bytes().partition(b"check ")[0].replace(b"backup 5", b"backup 3", 1)
     path.write_bytes(head + b"check %016x\n" % checksum(head, len(head)))
 
 
