@@ -44,7 +44,7 @@ type call struct {
 	wait    time.Duration // for which a node may hold its answer back on purpose
 	once    bool          // give up as soon as the outcome is in doubt
 	patient bool          // outlast failures of the token function
-	lane    *place        // if set, it is released after the first attempt; see share.go
+	slot    *place        // if set, it is released after the first attempt; see share.go
 
 	// afterDenial replaces a long poll whose token was refused. Otherwise the expiry of the next
 	// token during the poll would look like a second refusal.
@@ -210,7 +210,7 @@ func (c *call) token(ctx context.Context, refused *string) (*string, error) {
 func (c *call) attempt(
 	ctx context.Context, r request, token string, accept func(*exchange) error,
 ) (*exchange, error) {
-	defer c.lane.release()
+	defer c.slot.release()
 	n := c.client.choose(ctx)
 	for c.role == pooled {
 		own, err := c.client.await(ctx, n, &n.places, c.left())

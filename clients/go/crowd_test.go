@@ -65,10 +65,10 @@ func begin(ctx context.Context, c *Client, data string) <-chan outcome {
 	return result
 }
 
-// fillLanes makes further produces wait in the queue, and returns one of the held requests.
-func fillLanes(c *Client, arrivals <-chan arrival) (last arrival) {
-	for range lanesPerNode {
-		begin(context.Background(), c, "lane")
+// fillSlots makes further produces wait in the queue, and returns one of the held requests.
+func fillSlots(c *Client, arrivals <-chan arrival) (last arrival) {
+	for range slotsPerNode {
+		begin(context.Background(), c, "slot")
 		last = <-arrivals
 	}
 	return last
@@ -91,7 +91,7 @@ func beginInQueue(ctx context.Context, c *Client, data string) <-chan outcome {
 func TestSharedRequestOmitsCanceledCallsAndNeedsTheRightCount(t *testing.T) {
 	for _, count := range []int{2, 3} {
 		client, arrivals := scripted(t, Config{})
-		lane := fillLanes(client, arrivals)
+		slot := fillSlots(client, arrivals)
 		ctx, cancel := context.WithCancel(context.Background())
 		first := beginInQueue(context.Background(), client, "first")
 		canceled := beginInQueue(ctx, client, "canceled")
@@ -100,7 +100,7 @@ func TestSharedRequestOmitsCanceledCallsAndNeedsTheRightCount(t *testing.T) {
 		if got := <-canceled; got.err != context.Canceled {
 			t.Errorf("a call in the queue ends with %v", got.err)
 		}
-		lane.answer <- `{"id":"1"}`
+		slot.answer <- `{"id":"1"}`
 		shared := <-arrivals
 		if strings.Count(shared.body, "\n") != 2 || strings.Contains(shared.body, "canceled") {
 			t.Errorf("the shared request has %q", shared.body)
@@ -116,10 +116,10 @@ func TestSharedRequestOmitsCanceledCallsAndNeedsTheRightCount(t *testing.T) {
 
 func TestSharedRequestEndsWhenAllItsCallersHaveLeft(t *testing.T) {
 	client, arrivals := scripted(t, Config{Timeout: time.Hour})
-	lane := fillLanes(client, arrivals)
+	slot := fillSlots(client, arrivals)
 	ctx, cancel := context.WithCancel(context.Background())
 	calls := []<-chan outcome{beginInQueue(ctx, client, "a"), beginInQueue(ctx, client, "b")}
-	lane.answer <- `{"id":"1"}`
+	slot.answer <- `{"id":"1"}`
 	shared := <-arrivals
 	cancel()
 	for _, call := range calls {
@@ -140,19 +140,19 @@ func (f writerFunc) Write(p []byte) (int, error) {
 
 func TestSharedRequestHoldsNoPlaceWhileItLogs(t *testing.T) {
 	var client *Client
-	var hadLane atomic.Bool
+	var hadSlot atomic.Bool
 	logger := slog.New(slog.NewTextHandler(writerFunc(func() {
-		lane := client.nodes[0].lanes.tryTake() // as a handler would that produces its records
-		hadLane.Store(lane != nil)
-		lane.release()
+		slot := client.nodes[0].slots.tryTake() // as a handler would that produces its records
+		hadSlot.Store(slot != nil)
+		slot.release()
 	}), nil))
 	client, arrivals := scripted(t, Config{Logger: logger})
-	lane := fillLanes(client, arrivals)
+	slot := fillSlots(client, arrivals)
 	call := beginInQueue(context.Background(), client, "a")
-	lane.answer <- `{"id":"1"}`
+	slot.answer <- `{"id":"1"}`
 	(<-arrivals).answer <- `{"id":"0000000000000000000100007","mixed":true}`
-	if got := <-call; got.err != nil || !hadLane.Load() {
-		t.Errorf("the outcome is %v, and a lane was free: %v", got, hadLane.Load())
+	if got := <-call; got.err != nil || !hadSlot.Load() {
+		t.Errorf("the outcome is %v, and a slot was free: %v", got, hadSlot.Load())
 	}
 }
 

@@ -39,7 +39,7 @@ type node struct {
 	next    *node
 
 	places      pool                      // for Config.MaxConnections
-	lanes       pool                      // see share.go
+	slots       pool                      // see share.go
 	silentSince atomic.Pointer[time.Time] // the start of the oldest attempt since its last bytes
 	signs       atomic.Uint64             // counts the ends of its silence
 
@@ -72,7 +72,7 @@ func (c *Client) newNode(address string, tlsConfig *tls.Config, places int) (*no
 	}
 	port := map[string]string{"http": "80", "https": "443"}[u.Scheme]
 	n.address = net.JoinHostPort(name, cmp.Or(u.Port(), port))
-	n.places.free, n.lanes.free = places, lanesPerNode
+	n.places.free, n.slots.free = places, slotsPerNode
 	n.idle.limit = max(places, minIdleConnections)
 	return n, nil
 }

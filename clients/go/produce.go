@@ -117,7 +117,7 @@ func (c *Client) Produce(
 		if produced, err := call.share(ctx, event); err != errGoAlone {
 			return produced, err
 		}
-		defer call.lane.release() // in case there is no attempt
+		defer call.slot.release() // in case there is no attempt
 	}
 	return call.store(ctx, namespace, request{body: bytes.Clone(data)}, o)
 }

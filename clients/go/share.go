@@ -1,7 +1,7 @@
 package weir
 
-// Plain produces share requests when there are many. A node has a few lanes, each for one attempt.
-// A produce that finds a free lane goes alone. The others wait in a queue, and the next free lane
+// Plain produces share requests when there are many. A node has a few slots, each for one attempt.
+// A produce that finds a free slot goes alone. The others wait in a queue, and the next free slot
 // sends them as one batch. That batch gets one attempt: if it certainly had no effect, each caller
 // goes on alone, and so gets its own outcome.
 
@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	lanesPerNode    = 4
+	slotsPerNode    = 4
 	maxSharedData   = 64 << 10 // of one event
 	maxSharedEvents = 1000
 	maxSharedBytes  = 1 << 20
@@ -30,11 +30,11 @@ const (
 // errGoAlone tells a caller that its event is not stored, and needs a request of its own.
 var errGoAlone = errors.New("the shared request had no effect")
 
-// A sharing is the queue of the produces that wait for a lane.
+// A sharing is the queue of the produces that wait for a slot.
 type sharing struct {
 	mutex     sync.Mutex
 	queue     list.List // of *sharer
-	gathering bool      // a goroutine waits for a lane, to take the oldest of the queue
+	gathering bool      // a goroutine waits for a slot, to take the oldest of the queue
 }
 
 // A sharer is a caller whose event travels in a shared request.
@@ -57,16 +57,16 @@ type sharedRequest struct {
 }
 
 // share stores the event with a shared request, or returns errGoAlone. In that case the call may
-// have got a lane for its first attempt.
+// have got a slot for its first attempt.
 func (c *call) share(ctx context.Context, event NewEvent) (Produced, error) {
-	// From here on there is a token, so no lane waits for the token function.
+	// From here on there is a token, so no slot waits for the token function.
 	if _, err := c.token(ctx, nil); err != nil {
 		return Produced{}, err
 	}
 	if err := ctx.Err(); err != nil {
 		return Produced{}, err
 	}
-	if c.lane = c.client.choose(ctx).lanes.tryTake(); c.lane != nil {
+	if c.slot = c.client.choose(ctx).slots.tryTake(); c.slot != nil {
 		return Produced{}, errGoAlone
 	}
 	line, err := appendEvent(make([]byte, 0, len(event.Data)+len(event.Namespace)+32), event, nil)
@@ -128,22 +128,22 @@ func (s *sharing) withdraw(own *sharer) bool {
 	return false
 }
 
-// gather waits for a lane and a connection, and sends the oldest events of the queue.
+// gather waits for a slot and a connection, and sends the oldest events of the queue.
 func (c *Client) gather() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	var n *node
-	var lane, connection *place
+	var slot, connection *place
 	for err := errMoved; err != nil; {
-		lane.release()
+		slot.release()
 		n = c.choose(ctx)
-		if lane, err = c.await(ctx, n, &n.lanes, forever); err == nil {
+		if slot, err = c.await(ctx, n, &n.slots, forever); err == nil {
 			connection, err = c.await(ctx, n, &n.places, forever)
 		}
 	}
 	release := func() {
 		connection.release()
-		lane.release()
+		slot.release()
 	}
 	defer release()
 	if sharers, body := c.takeSharers(cancel); len(sharers) > 0 {

@@ -56,8 +56,8 @@ enum Role {
 /// The attempts at one request. They end `timeout` after the start or the last `reset`.
 pub(crate) struct Attempts {
     pub cluster: Arc<Cluster>,
-    /// A [lane](crate::sharing), which the first attempt gives back.
-    pub lane: Option<OwnedSemaphorePermit>,
+    /// A [slot](crate::sharing), which the first attempt gives back.
+    pub slot: Option<OwnedSemaphorePermit>,
     role: Role,
     timeout: Duration,
     /// The time that one node has for its next bytes.
@@ -82,7 +82,7 @@ impl Attempts {
     pub fn within(client: &Client, timeout: Duration) -> Self {
         Self {
             cluster: Arc::clone(&client.0),
-            lane: None,
+            slot: None,
             role: Role::Pooled,
             timeout,
             silence: client.0.silence().min(timeout / 2),
@@ -250,7 +250,7 @@ impl Attempts {
             },
             Role::Lease | Role::Held(_) => None,
         };
-        let _lane = self.lane.take();
+        let _slot = self.slot.take();
         if !matches!(role, Role::Held(_)) {
             node.expect_answer();
         }
@@ -267,10 +267,10 @@ impl Attempts {
         reads_whole: bool,
     ) -> Result<Answer, Failure> {
         let (cluster, request) = (Arc::clone(&self.cluster), request.clone());
-        let (lane, left, began) = (self.lane.take(), self.left(), Instant::now());
+        let (slot, left, began) = (self.slot.take(), self.left(), Instant::now());
         let least = self.limits().answer;
         let mut task = Aborting(tokio::spawn(async move {
-            let _lane = lane;
+            let _slot = slot;
             let (index, _place) = timeout(left, cluster.take_place()).await.ok()?;
             limits.answer = least.max(limits.answer.saturating_sub(began.elapsed()));
             cluster.nodes[index].expect_answer();

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsConnector;
 
 use crate::connection::{Activity, Connection, Limits, describe};
-use crate::sharing::LANES;
+use crate::sharing::SLOTS;
 use crate::{Attributes, Error, Result};
 
 /// An idle connection that is not ready after this time is replaced.
@@ -183,7 +183,7 @@ pub(crate) struct Node {
     /// Each ordinary attempt takes a place.
     pub places: Arc<Semaphore>,
     /// See [`crate::sharing`].
-    pub lanes: Arc<Semaphore>,
+    pub slots: Arc<Semaphore>,
     /// The start of the oldest attempt since the node's last bytes.
     silent_since: Mutex<Option<Instant>>,
     uri: Uri,
@@ -209,7 +209,7 @@ impl Node {
         Ok(Self {
             url,
             places: Semaphore::new(places.min(Semaphore::MAX_PERMITS)).into(),
-            lanes: Semaphore::new(LANES).into(),
+            slots: Semaphore::new(SLOTS).into(),
             silent_since: Mutex::default(),
             uri,
             tls,

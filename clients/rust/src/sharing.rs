@@ -1,7 +1,7 @@
 //! Lets plain produces share requests when there are many.
 //!
-//! A node has a few lanes, each for one attempt. A produce that finds a free lane goes alone. The
-//! others wait in a queue, and the next free lane sends them as one batch. That batch gets one
+//! A node has a few slots, each for one attempt. A produce that finds a free slot goes alone. The
+//! others wait in a queue, and the next free slot sends them as one batch. That batch gets one
 //! attempt: if it certainly had no effect, each caller goes on alone, and so gets its own outcome.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,7 @@ use crate::http::{Failure, Request};
 use crate::produce::DOUBT;
 use crate::{Client, Error, ErrorKind, NewEvent, Produced, Result};
 
-pub(crate) const LANES: usize = 4;
+pub(crate) const SLOTS: usize = 4;
 pub(crate) const DATA_BYTES_MAX: usize = 64 << 10;
 const EVENTS_MAX: usize = 1000;
 const BODY_BYTES_MAX: usize = 1 << 20;
@@ -28,7 +28,7 @@ const ID_DIGITS: usize = 25;
 /// `None` means that the event is not stored, and needs a request of its own.
 type Outcome = Result<Option<Produced>>;
 
-/// The produces that wait for a lane.
+/// The produces that wait for a slot.
 #[derive(Default)]
 pub(crate) struct Queue {
     by_ticket: BTreeMap<u64, Sharer>,
@@ -50,16 +50,16 @@ impl Cluster {
 }
 
 /// Stores an event, which has its namespace, with a shared request. Without a result, `attempts`
-/// may have got a lane. The event is made only if it has to wait.
+/// may have got a slot. The event is made only if it has to wait.
 pub(crate) async fn share(
     client: &Client,
     attempts: &mut Attempts,
     event: impl FnOnce() -> NewEvent,
 ) -> Outcome {
-    attempts.token(None).await?; // no lane is held during the token function
+    attempts.token(None).await?; // no slot is held during the token function
     let cluster = &*client.0;
-    attempts.lane = Arc::clone(&cluster.nodes[cluster.choose()].lanes).try_acquire_owned().ok();
-    if attempts.lane.is_some() {
+    attempts.slot = Arc::clone(&cluster.nodes[cluster.choose()].slots).try_acquire_owned().ok();
+    if attempts.slot.is_some() {
         return Ok(None);
     }
     let event = event();
@@ -112,7 +112,7 @@ impl Drop for Ticket<'_> {
     }
 }
 
-/// The task that waits for a lane, and then sends the oldest events of the queue.
+/// The task that waits for a slot, and then sends the oldest events of the queue.
 struct Gatherer {
     client: Client,
     /// It has not yet taken its events, so the whole queue depends on it.
@@ -153,10 +153,10 @@ impl Gatherer {
         let cluster = &self.client.0;
         loop {
             let index = cluster.choose();
-            if let Some(lane) = cluster.wait(index, &cluster.nodes[index].lanes).await
+            if let Some(slot) = cluster.wait(index, &cluster.nodes[index].slots).await
                 && let Some(place) = cluster.wait(index, &cluster.nodes[index].places).await
             {
-                return (index, [lane, place]);
+                return (index, [slot, place]);
             }
         }
     }

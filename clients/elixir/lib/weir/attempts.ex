@@ -157,7 +157,7 @@ defmodule Weir.Attempts do
         attempts.wait > 0 or attempts.budget == :infinity or request.query[:wait_for] -> :held
         attempts.lease? -> :lease
         attempts.streams? -> :streamed
-        attempts.share -> :lane
+        attempts.share -> :slot
         true -> :pooled
       end
 

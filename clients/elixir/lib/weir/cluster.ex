@@ -16,7 +16,7 @@ defmodule Weir.Cluster do
   @idle_ms_max 30_000
   @warnings_max 1_000
 
-  @type kind :: :pooled | :streamed | :lane | :shared | :lease | :held
+  @type kind :: :pooled | :streamed | :slot | :shared | :lease | :held
 
   @spec start_link(Config.t()) :: GenServer.on_start()
   def start_link(config), do: GenServer.start_link(__MODULE__, config, name: config.name)
@@ -35,7 +35,7 @@ defmodule Weir.Cluster do
   Returns the current node, the uuid and the last id if known, and any idle connection.
 
   A `:pooled` or `:streamed` request first waits for a place, which `checkin/3` releases. So does a
-  `:shared` request, which also gets its `:events`. A plain produce asks for a `:lane`, and gets a
+  `:shared` request, which also gets its `:events`. A plain produce asks for a `:slot`, and gets a
   place at once, or `:crowded`. The other kinds need no place.
   The answer to a `:held` request is late on purpose, so it does not show that a node is silent.
   """
@@ -118,7 +118,7 @@ defmodule Weir.Cluster do
     do: {:noreply, state |> leave_if_silent() |> hand_out(from, kind, nil)}
 
   def handle_call({:checkout, kind, deadline}, from, state) do
-    if kind == :lane and crowded?(state),
+    if kind == :slot and crowded?(state),
       do: {:reply, :crowded, state},
       else: {:noreply, admit(%{state | pool: Pool.join(state.pool, from, kind, deadline)})}
   end
@@ -197,7 +197,7 @@ defmodule Weir.Cluster do
   defp waiting?(state), do: Pool.waiting?(state.pool) or Sharing.waiting?(state.sharing)
 
   defp crowded?(%{nodes: [node | _], pool: pool} = state),
-    do: waiting?(state) or not (Pool.lane?(pool, node) and Pool.place?(pool, node))
+    do: waiting?(state) or not (Pool.slot?(pool, node) and Pool.place?(pool, node))
 
   defp admit(state) do
     state = if waiting?(state), do: leave_if_silent(state), else: state
@@ -212,7 +212,7 @@ defmodule Weir.Cluster do
   end
 
   defp gather(state) do
-    if Sharing.waiting?(state.sharing) and Pool.lane?(state.pool, hd(state.nodes)),
+    if Sharing.waiting?(state.sharing) and Pool.slot?(state.pool, hd(state.nodes)),
       do: %{state | sharing: Sharing.gather(state.sharing, state.config)},
       else: state
   end
@@ -232,8 +232,8 @@ defmodule Weir.Cluster do
 
     given = %{node: node, uuid: state.uuid, last_id: state.last_id, place: place, events: events}
 
-    # The caller of a lane has not waited. To ask whether it is alive would wake it needlessly.
-    if events == [] or (kind != :lane and not Process.alive?(caller)) do
+    # The caller of a slot has not waited. To ask whether it is alive would wake it needlessly.
+    if events == [] or (kind != :slot and not Process.alive?(caller)) do
       GenServer.reply(from, {:ok, given})
       %{state | sharing: sharing}
     else
@@ -265,7 +265,7 @@ defmodule Weir.Cluster do
   # Lending saves two changes of the owner. It needs a place that lasts as long as the use, and a
   # socket that this process can close without waiting, in case the caller is killed.
   defp take_idle([{conn, since} | idle], caller, kind) do
-    lend? = kind in [:pooled, :lane, :shared] and conn.transport == :gen_tcp
+    lend? = kind in [:pooled, :slot, :shared] and conn.transport == :gen_tcp
 
     if now() - since < @idle_ms_max and HTTP.quiet?(conn) and
          (lend? or HTTP.give_away(conn, caller) == :ok) do

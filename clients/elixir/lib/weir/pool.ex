@@ -3,10 +3,10 @@ defmodule Weir.Pool do
   # Counts the requests at each node, and queues the callers that find no free place. It is a part
   # of the state of `Weir.Cluster`. A place is a monitor, so a killed caller gives its place back.
 
-  # The requests of plain produces also take one of a node's lanes.
-  @lanes 4
+  # The requests of plain produces also take one of a node's slots.
+  @slots 4
 
-  defstruct [:size, places: %{}, counts: %{}, lanes: %{}, waiters: :queue.new()]
+  defstruct [:size, places: %{}, counts: %{}, slots: %{}, waiters: :queue.new()]
 
   @type t :: %__MODULE__{}
 
@@ -17,8 +17,8 @@ defmodule Weir.Pool do
   @spec place?(t(), URI.t()) :: boolean()
   def place?(pool, node), do: Map.get(pool.counts, node, 0) < pool.size
 
-  @spec lane?(t(), URI.t()) :: boolean()
-  def lane?(pool, node), do: Map.get(pool.lanes, node, 0) < @lanes
+  @spec slot?(t(), URI.t()) :: boolean()
+  def slot?(pool, node), do: Map.get(pool.slots, node, 0) < @slots
 
   @spec waiting?(t()) :: boolean()
   def waiting?(pool), do: not :queue.is_empty(pool.waiters)
@@ -49,8 +49,8 @@ defmodule Weir.Pool do
 
   defp count(pool, node, kind, step) do
     add = &Map.update(&1, node, step, fn count -> count + step end)
-    lanes = if kind in [:lane, :shared], do: add.(pool.lanes), else: pool.lanes
-    %{pool | counts: add.(pool.counts), lanes: lanes}
+    slots = if kind in [:slot, :shared], do: add.(pool.slots), else: pool.slots
+    %{pool | counts: add.(pool.counts), slots: slots}
   end
 
   @doc "Removes and returns the waiters whose deadline has passed."

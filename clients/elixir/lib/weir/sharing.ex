@@ -1,6 +1,6 @@
 defmodule Weir.Sharing do
   @moduledoc false
-  # Queues the plain produces that find no free lane, and answers them when their shared request
+  # Queues the plain produces that find no free slot, and answers them when their shared request
   # has ended. It is a part of the state of `Weir.Cluster`.
   #
   # Each request has a process of its own, the sender, because any caller may be killed. The sender

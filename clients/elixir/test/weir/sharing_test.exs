@@ -5,18 +5,18 @@ defmodule Weir.SharingTest do
 
   @client __MODULE__
 
-  # Four produces take the lanes.
+  # Four produces take the slots.
   setup do
     start_supervised!({Weir, name: @client, urls: [FakeNode.start()], timeout: 60_000})
 
-    lanes =
+    slots =
       for _ <- 1..4 do
         produce()
         assert_receive {:request, socket, "POST /events?" <> _}
         socket
       end
 
-    %{lane: hd(lanes)}
+    %{slot: hd(slots)}
   end
 
   defp produce(opts \\ []) do
@@ -36,8 +36,8 @@ defmodule Weir.SharingTest do
     end
   end
 
-  defp shared_request(lane) do
-    answer(lane, 201, %{id: "1"})
+  defp shared_request(slot) do
+    answer(slot, 201, %{id: "1"})
     assert_receive {:request, socket, "POST /events " <> _}
     socket
   end
@@ -45,10 +45,10 @@ defmodule Weir.SharingTest do
   defp id(counter), do: String.pad_leading("#{counter}00007", 25, "0")
   defp await(task), do: Task.await(task, :infinity)
 
-  test "killed callers are left out of a request, and do not shift its ids", %{lane: lane} do
+  test "killed callers are left out of a request, and do not shift its ids", %{slot: slot} do
     [early, late | others] = queue(4)
     Task.shutdown(early, :brutal_kill)
-    socket = shared_request(lane)
+    socket = shared_request(slot)
     Task.shutdown(late, :brutal_kill)
     answer(socket, 201, %{id: id(98), count: 3, cursor: "c"})
 
@@ -58,32 +58,32 @@ defmodule Weir.SharingTest do
     end
   end
 
-  test "a request ends with its last caller", %{lane: lane} do
+  test "a request ends with its last caller", %{slot: slot} do
     tasks = queue(3)
-    socket = shared_request(lane)
+    socket = shared_request(slot)
     Enum.each(tasks, &Task.shutdown(&1, :brutal_kill))
     assert_receive {:closed, ^socket}
   end
 
-  test "a killed sender is an unknown outcome", %{lane: lane} do
+  test "a killed sender is an unknown outcome", %{slot: slot} do
     tasks = queue(2)
-    shared_request(lane)
+    shared_request(slot)
     for {sender, _} <- :sys.get_state(@client).sharing.requests, do: Process.exit(sender, :kill)
     for task <- tasks, do: assert({:error, %{reason: :unknown_outcome}} = await(task))
   end
 
-  test "an answer with another count is an unknown outcome", %{lane: lane} do
+  test "an answer with another count is an unknown outcome", %{slot: slot} do
     tasks = queue(2)
-    answer(shared_request(lane), 201, %{id: id(1), count: 3})
+    answer(shared_request(slot), 201, %{id: id(1), count: 3})
     for task <- tasks, do: assert({:error, %{reason: :unknown_outcome}} = await(task))
   end
 
-  test "a warning of mixed events names the namespaces", %{lane: lane} do
+  test "a warning of mixed events names the namespaces", %{slot: slot} do
     tasks = queue(2)
 
     log =
       ExUnit.CaptureLog.capture_log(fn ->
-        answer(shared_request(lane), 201, %{id: id(1), count: 2, mixed: true})
+        answer(shared_request(slot), 201, %{id: id(1), count: 2, mixed: true})
         for task <- tasks, do: assert({:ok, _} = await(task))
         :sys.get_state(@client)
       end)

@@ -22,12 +22,12 @@ fn begin(produce: weir::Produce) -> Call {
     call
 }
 
-/// Fills the lanes, so that further produces wait in the queue.
-async fn fill_lanes(node: &Mock, client: &Client) -> Vec<Exchange> {
+/// Fills the slots, so that further produces wait in the queue.
+async fn fill_slots(node: &Mock, client: &Client) -> Vec<Exchange> {
     let mut held = Vec::new();
     for _ in 0..4 {
-        spawn(client.produce("/lane", "").into_future());
-        held.push(node.expect(&["lane"]).await);
+        spawn(client.produce("/slot", "").into_future());
+        held.push(node.expect(&["slot"]).await);
     }
     held
 }
@@ -67,10 +67,10 @@ async fn a_shared_request_omits_dropped_calls_and_needs_the_right_count() -> Out
     for count in [2, 3] {
         let (node, builder) = Mock::start().await;
         let client = builder.build()?;
-        let mut lanes = fill_lanes(&node, &client).await;
+        let mut slots = fill_slots(&node, &client).await;
         let [a, dropped, b] = ["/a", "/dropped", "/b"].map(|name| begin(client.produce(name, "")));
         drop(dropped);
-        lanes.remove(0).answer(201, PRODUCED).await;
+        slots.remove(0).answer(201, PRODUCED).await;
         let shared = node.expect(&["\"/a\"}\n{", "\"/b\"}\n"]).await;
         assert!(!shared.request.contains("dropped"));
         let first = json!({"id": "0999999999999999999900007", "cursor": "c", "count": count});
@@ -89,9 +89,9 @@ async fn a_shared_request_omits_dropped_calls_and_needs_the_right_count() -> Out
 async fn a_shared_request_ends_when_all_its_callers_have_left() -> Outcome {
     let (node, builder) = Mock::start().await;
     let client = builder.timeout(Duration::from_secs(3600)).build()?;
-    let mut lanes = fill_lanes(&node, &client).await;
+    let mut slots = fill_slots(&node, &client).await;
     let calls = ["/a", "/b"].map(|name| begin(client.produce(name, "")));
-    lanes.remove(0).answer(201, PRODUCED).await;
+    slots.remove(0).answer(201, PRODUCED).await;
     let shared = node.expect(&["/a", "/b"]).await;
     drop(calls);
     shared.expect_closed().await;
@@ -102,7 +102,7 @@ async fn a_shared_request_ends_when_all_its_callers_have_left() -> Outcome {
 async fn the_queue_outlives_the_runtime_of_its_first_caller() -> Outcome {
     let (node, builder) = Mock::start().await;
     let client = builder.build()?;
-    let _lanes = fill_lanes(&node, &client).await;
+    let _slots = fill_slots(&node, &client).await;
     let other = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let first = {
         let _inside = other.enter();

@@ -42,7 +42,7 @@ final class Attempts {
   private long silenceMillis;
   private long timeoutsInARow;
   private long retryAfterMillis;
-  private Runnable lane; // frees the lane that the first attempt holds
+  private Runnable slot; // frees the slot that the first attempt holds
   private boolean isLease;
   private boolean repeatable = true;
   private boolean inDoubt;
@@ -93,8 +93,8 @@ final class Attempts {
     return this;
   }
 
-  Attempts inLane(Runnable free) {
-    lane = free;
+  Attempts inSlot(Runnable free) {
+    slot = free;
     return this;
   }
 
@@ -258,7 +258,7 @@ final class Attempts {
         token = token();
         place = takePlace(!isLease && !isHeld(request));
       } catch (RuntimeException | Error e) {
-        freeLane();
+        freeSlot();
         throw e;
       }
       token = Objects.requireNonNullElse(cluster.tokens.peek(), token); // the wait may be long
@@ -279,16 +279,16 @@ final class Attempts {
         }
         failure = e;
       } finally {
-        freeLane();
+        freeSlot();
       }
       failed(node, failure);
       lastDenial = 0; // the new token may expire during an outage
     }
   }
 
-  private void freeLane() {
-    Runnable free = lane;
-    lane = null;
+  private void freeSlot() {
+    Runnable free = slot;
+    slot = null;
     if (free != null) {
       free.run();
     }

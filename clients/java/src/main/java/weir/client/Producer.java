@@ -30,9 +30,9 @@ final class Producer {
     cluster.checkOpen();
     cluster.tokens.get(new Cancellation());
     Request request = encode(namespace, events, options);
-    Runnable lane = cluster.sharing.takeLane();
-    if (lane != null) {
-      return send(namespace, request, options, attempts(options).inLane(lane));
+    Runnable slot = cluster.sharing.takeSlot();
+    if (slot != null) {
+      return send(namespace, request, options, attempts(options).inSlot(slot));
     }
     var waiter = new Sharing.Waiter(namespace, events.get(0), deadline);
     cluster.sharing.join(waiter);

@@ -18,11 +18,11 @@ import java.util.stream.Collectors;
 /**
  * Lets waiting plain produces share a request.
  *
- * <p>Each node has a few lanes, and each lane carries one attempt at a time. A produce that finds
- * no free lane joins the queue, and a lane that becomes free takes the oldest waiters.
+ * <p>Each node has a few slots, and each slot carries one attempt at a time. A produce that finds
+ * no free slot joins the queue, and a slot that becomes free takes the oldest waiters.
  */
 final class Sharing {
-  private static final int LANES = 4;
+  private static final int SLOTS = 4;
   private static final int EVENTS_MAX = 1000;
   private static final int BYTES_MAX = 1 << 20;
   private static final int COUNTER_DIGITS = 20;
@@ -58,20 +58,20 @@ final class Sharing {
 
   private final Cluster cluster;
   private final Set<Waiter> queue = new LinkedHashSet<>();
-  private final Map<Node, Integer> busyLanes = new HashMap<>();
+  private final Map<Node, Integer> busySlots = new HashMap<>();
   private final Cancellation closing = new Cancellation();
-  private Batch forming; // has a lane, but has not taken its waiters yet
+  private Batch forming; // has a slot, but has not taken its waiters yet
   private boolean watching;
 
   Sharing(Cluster cluster) {
     this.cluster = cluster;
   }
 
-  /** Takes a lane of the current node, and returns the action that frees it; or null. */
-  Runnable takeLane() {
+  /** Takes a slot of the current node, and returns the action that frees it; or null. */
+  Runnable takeSlot() {
     Node node = cluster.current();
     synchronized (this) {
-      return queue.isEmpty() ? takeLane(node) : null;
+      return queue.isEmpty() ? takeSlot(node) : null;
     }
   }
 
@@ -130,14 +130,14 @@ final class Sharing {
         .forEach(each -> each.result.completeExceptionally(Cluster.closedError()));
   }
 
-  private synchronized Runnable takeLane(Node node) {
-    if (busyLanes.getOrDefault(node, 0) == LANES) {
+  private synchronized Runnable takeSlot(Node node) {
+    if (busySlots.getOrDefault(node, 0) == SLOTS) {
       return null;
     }
-    busyLanes.merge(node, 1, Integer::sum);
+    busySlots.merge(node, 1, Integer::sum);
     return () -> {
       synchronized (this) {
-        busyLanes.merge(node, -1, Integer::sum);
+        busySlots.merge(node, -1, Integer::sum);
       }
       dispatch();
     };
@@ -149,10 +149,10 @@ final class Sharing {
       if (queue.isEmpty() || forming != null || closing.isCancelled()) {
         return;
       }
-      Runnable lane = takeLane(node);
-      if (lane != null) {
+      Runnable slot = takeSlot(node);
+      if (slot != null) {
         var batch = new Batch();
-        cluster.threads.prompt.execute(() -> send(batch, lane));
+        cluster.threads.prompt.execute(() -> send(batch, slot));
         forming = batch;
       }
     }
@@ -187,8 +187,8 @@ final class Sharing {
     return late;
   }
 
-  /** Wakes the waiters only after the lane is free, because futures run the application's code. */
-  private void send(Batch batch, Runnable lane) {
+  /** Wakes the waiters only after the slot is free, because futures run the application's code. */
+  private void send(Batch batch, Runnable slot) {
     var attempts = new Attempts(cluster, cluster.timeoutMillis, 0, batch.cancellation);
     JsonNode answer = null;
     Throwable failure = null;
@@ -200,7 +200,7 @@ final class Sharing {
       if (isForming(batch)) { // without a place or a token, the waiters go on singly
         take(batch);
       }
-      lane.run();
+      slot.run();
     }
     if (answer != null) {
       attempts.warning().ifPresent(cluster::warnOnce);
