@@ -23,7 +23,8 @@ const (
 
 // After these refusals nothing is stored, and another node or a later attempt may succeed.
 var retryable = []string{
-	"busy", "disk_full", "no_leader", "not_member", "shutting_down", "slow", "wrong_cluster",
+	"busy", "disk_full", "no_leader", "not_member", "out_of_reach", "shutting_down", "slow",
+	"wrong_cluster",
 }
 
 // A role says how a call uses its node.
@@ -45,6 +46,7 @@ type call struct {
 	once    bool          // give up as soon as the outcome is in doubt
 	patient bool          // outlast failures of the token function
 	slot    *place        // if set, it is released after the first attempt; see share.go
+	tag     *tag          // of a plain produce; see tag.go
 
 	// afterDenial replaces a long poll whose token was refused. Otherwise the expiry of the next
 	// token during the poll would look like a second refusal.
@@ -53,6 +55,7 @@ type call struct {
 	start    time.Time
 	count    int // of failures
 	failures map[*node]error
+	next     *node         // of the next repeat
 	inDoubt  bool          // a failed attempt may have had its effect
 	raised   time.Duration // replaces silence after a round with timeouts
 	signs    uint64        // of the node, when the last attempt began
@@ -70,16 +73,27 @@ func (c *call) progressed() {
 }
 
 func (c *call) left() time.Duration {
-	return c.timeout - max(0, time.Since(c.start)-c.wait)
+	left := c.timeout - max(0, time.Since(c.start)-c.wait)
+	if c.tag.isRepeat() {
+		return min(left, time.Until(c.tag.deadline))
+	}
+	return left
 }
 
 func (c *call) limits() limits {
-	l := uniformLimits(max(c.silence, c.raised))
+	silence := max(c.silence, c.raised)
+	if c.tag.isRepeat() {
+		silence = min(silence, max(c.left(), minRepeatTime))
+	}
+	l := uniformLimits(silence)
 	if nodes := len(c.client.nodes); nodes > 1 && c.count < nodes {
 		l.connect = min(l.connect, maxFirstConnectTime)
 	}
 	if c.once {
 		l.answer = max(l.answer, c.left()) // there is no second attempt to save time for
+	}
+	if c.tag != nil && c.tag.lane != nil {
+		l.answer = max(l.answer, c.left()-settleTime) // a slow node gets what the repeats do not need
 	}
 	l.answer = c.wait + min(l.answer, forever-c.wait)
 	return l
@@ -99,11 +113,14 @@ func decodeAnswer(x *exchange, result any) error {
 	return json.Unmarshal(body, result)
 }
 
-// write is like do, for a request that only its key makes safe to repeat. risk describes an
+// write is like do, for a request that only its key or tag makes safe to repeat. risk describes an
 // unknown outcome of a request without a key.
 func (c *call) write(ctx context.Context, r request, risk string, result any) error {
 	c.once = r.key == ""
 	err := c.do(ctx, r, &receipt{result})
+	if err == nil {
+		c.client.lanes.keep(c.tag)
+	}
 	// An earlier attempt may still be stored, unless the version is already too high for it.
 	if err == nil || !c.inDoubt || refusalOf(err).versionPassed {
 		return err
@@ -150,17 +167,31 @@ func (c *call) send(ctx context.Context, r request, accept func(*exchange) error
 			// If the token has expired during the request, the next attempt gets a 401.
 			rechecked, r = true, *cmp.Or(c.afterDenial, &r)
 			continue
-		case effectOf(x, err) == refusedForGood:
-			return err
-		case effectOf(x, err) == inDoubt:
-			c.inDoubt = true
 		}
 		refused, rechecked = nil, false
-		if err := c.failed(ctx, x.node, err); err != nil {
+		if err := c.judge(ctx, x, err); err != nil {
 			return err
 		}
 	}
 	return ctx.Err()
+}
+
+// judge returns nil if another attempt is to follow the failed one.
+func (c *call) judge(ctx context.Context, x *exchange, err error) error {
+	switch effect, refusal := effectOf(x, err), refusalOf(err); {
+	case refusal.Type == "unsettled":
+		c.inDoubt = true
+		return err
+	case effect == inDoubt:
+		c.inDoubt = true
+		c.tag.noteLoss()
+	case effect == refusedForGood:
+		// The refusal of a repeat says nothing about the earlier attempts.
+		if !c.tag.isRepeat() || slices.Contains(lastingStatuses, refusal.Status) {
+			return err
+		}
+	}
+	return c.failed(ctx, x.node, err)
 }
 
 // An effect is what a failed attempt has done.
@@ -211,8 +242,8 @@ func (c *call) attempt(
 	ctx context.Context, r request, token string, accept func(*exchange) error,
 ) (*exchange, error) {
 	defer c.slot.release()
-	n := c.client.choose(ctx)
-	for c.role == pooled {
+	n := cmp.Or(c.next, c.client.choose(ctx))
+	for c.role == pooled && c.next == nil { // a repeat in the pool would hold up other calls
 		own, err := c.client.await(ctx, n, &n.places, c.left())
 		if err == nil {
 			defer own.release()
@@ -229,7 +260,11 @@ func (c *call) attempt(
 		}
 		n = c.client.choose(ctx)
 	}
-	x, err := c.attemptAt(ctx, n, r, token)
+	attemptAt := c.attemptAt
+	if c.tag != nil {
+		attemptAt = c.attemptTagged
+	}
+	x, err := attemptAt(ctx, n, r, token)
 	if err == nil {
 		err = accept(x)
 	}
@@ -267,8 +302,13 @@ func (c *call) failed(ctx context.Context, n *node, cause error) error {
 	// A deadline counts against a node that has sent nothing meanwhile, to any call. So callers with
 	// short deadlines leave a silent node soon, but not a node that only holds their own answers.
 	isSilent := n.signs.Load() == c.signs
-	if ctx.Err() == nil || (isSilent && !errors.Is(ctx.Err(), context.Canceled)) {
+	isAtFault := ctx.Err() == nil || (isSilent && !errors.Is(ctx.Err(), context.Canceled))
+	// Repeats take their own turns, or they would lead other calls back to the failed node.
+	if isAtFault && c.next == nil {
 		c.client.leave(n)
+	}
+	if c.tag.isRepeat() {
+		c.next = n.next
 	}
 	if err := ctx.Err(); err != nil {
 		return err

@@ -36,7 +36,8 @@ type Config struct {
 	Timeout time.Duration
 
 	// MaxConnections limits the requests under way at each node, 32 by default. Further calls wait
-	// for their turn, within Timeout. Tails and workers have their own connections.
+	// for their turn, within Timeout. Tails, workers and the repeats of plain produces have their
+	// own connections.
 	MaxConnections int
 
 	// Cluster is the UUID of the only cluster that the client may use. The default is the first
@@ -55,6 +56,7 @@ type Client struct {
 	lastID   atomic.Pointer[string] // the highest Weir-Last-Id; nil before the first write
 	tokens   *tokenCache
 	sharing  sharing
+	lanes    idleLanes
 	backoffs backoffs
 	timeout  time.Duration
 	log      *slog.Logger

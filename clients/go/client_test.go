@@ -54,13 +54,15 @@ func is(t *testing.T, err, want error) {
 	}
 }
 
-// connect returns a client, with one more node for each handler.
+// connect returns a client, with one more node for each handler. These nodes take no tags.
 func connect(t *testing.T, config weir.Config, nodes ...http.HandlerFunc) *weir.Client {
 	for _, handle := range nodes {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			_, _ = io.Copy(io.Discard, r.Body)
 			w.Header().Set("Weir-Cluster", clusterID)
-			handle(w, r)
+			if r.URL.Path != "/livez" {
+				handle(w, r)
+			}
 		}))
 		t.Cleanup(server.Close)
 		config.URLs = append(config.URLs, server.URL)

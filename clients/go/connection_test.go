@@ -36,6 +36,7 @@ func newBareNode(t *testing.T) bareNode {
 		t.Fatal(err)
 	}
 	t.Cleanup(client.Close)
+	client.nodes[0].target.Store(&target{}) // so that the first request is the produce
 	return bareNode{t, listener, client}
 }
 

@@ -27,6 +27,9 @@ type arrival struct {
 func scripted(t *testing.T, config Config) (*Client, <-chan arrival) {
 	arrivals, over := make(chan arrival, 100), make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/livez" {
+			return
+		}
 		body, _ := io.ReadAll(r.Body)
 		answer := make(chan string, 1)
 		arrivals <- arrival{string(body), answer, r.Context().Done()}
@@ -164,6 +167,7 @@ func TestCanceledLargeUploadsLeaveAFrozenNode(t *testing.T) {
 	defer frozen.Close()
 	url := "http://" + frozen.Addr().String()
 	client, _ := New(Config{URLs: []string{url, url}, Timeout: 5 * time.Second})
+	client.nodes[0].target.Store(&target{}) // so that the first request is the upload
 	for range 20 {
 		// The body goes into the network's buffers only after the wait for 100 Continue.
 		ctx, cancel := context.WithCancel(context.Background())

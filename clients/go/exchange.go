@@ -36,6 +36,7 @@ type request struct {
 	query        params
 	contentType  string
 	key          string
+	tag, node    string // of one attempt; see tag.go
 	body         []byte
 }
 
@@ -51,6 +52,12 @@ func (r request) header(token string) http.Header {
 	}
 	if r.key != "" {
 		header.Set("Idempotency-Key", `"`+keyEscaper.Replace(r.key)+`"`)
+	}
+	if r.tag != "" {
+		header.Set("Weir-Tag", r.tag)
+	}
+	if r.node != "" {
+		header.Set("If-Weir-Node", r.node)
 	}
 	if len(r.body) > largeBody {
 		// A node that refuses an upload closes the connection, which can destroy its answer.

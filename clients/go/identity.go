@@ -4,12 +4,14 @@ package weir
 // names its cluster in each answer, and refuses a request that names another.
 //
 // Each write also names the client's last id in that cluster, so that any node keeps their order.
+// A read of events or timers names it too, so that any node first waits for the client's writes.
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 )
 
 var errWrongCluster = errors.New("wrong cluster")
@@ -20,15 +22,16 @@ func (c *Client) startInCluster(ctx context.Context, x *exchange, r request, tok
 	if uuid := c.cluster.Load(); uuid != nil {
 		header.Set("If-Weir-Cluster", *uuid)
 	}
-	if last := c.lastID.Load(); last != nil && r.method == http.MethodPost {
+	if last := c.lastID.Load(); last != nil && r.followsWrites() {
 		header.Set("Weir-Last-Id", *last)
 	}
 	if err := x.start(ctx, r, header); err != nil {
 		return err
 	}
 	found, status := x.response.Header.Get("Weir-Cluster"), x.response.StatusCode
-	// A refused token may mean a foreign node, whose cluster must not be adopted.
-	if found == "" || found == "none" || status == http.StatusUnauthorized ||
+	// A refused token may mean a foreign node, whose cluster must not be adopted. The probe checks
+	// no token.
+	if found == "" || found == "none" || r.path == probePath || status == http.StatusUnauthorized ||
 		status == http.StatusForbidden || status == http.StatusMisdirectedRequest {
 		return nil
 	}
@@ -37,6 +40,11 @@ func (c *Client) startInCluster(ctx context.Context, x *exchange, r request, tok
 	}
 	c.raiseLastID(x.response.Header.Get("Weir-Last-Id"))
 	return nil
+}
+
+func (r request) followsWrites() bool {
+	return r.method == http.MethodPost ||
+		(r.method == http.MethodGet && (r.path == "/events" || strings.HasPrefix(r.path, "/timers")))
 }
 
 // raiseLastID keeps the higher id, because concurrent or repeated writes may name older events.

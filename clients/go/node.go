@@ -43,6 +43,8 @@ type node struct {
 	silentSince atomic.Pointer[time.Time] // the start of the oldest attempt since its last bytes
 	signs       atomic.Uint64             // counts the ends of its silence
 
+	target atomic.Pointer[target] // nil before the first plain produce
+
 	idle idleConnections
 }
 

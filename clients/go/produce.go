@@ -21,6 +21,7 @@ type Produced struct {
 	Count    int
 	Cursor   string // as ReadConfig.WaitFor, it lets a read at any node see the events
 	Repeated bool   // an earlier attempt, or a call with the same key, has stored the events
+	Nodes    int    // that had plain events on disk at the answer; 0 if the node does not tell
 
 	Timer string    // with WithDelay or WithTime, the ID of the first timer
 	Due   time.Time // of the timers; zero if Repeated
@@ -34,6 +35,7 @@ type ProduceOption func(*produceOptions)
 
 type produceOptions struct {
 	key, parent string
+	local       bool
 	expect      Expectation
 	attributes  Attributes
 	ttl         time.Duration
@@ -45,6 +47,13 @@ type produceOptions struct {
 // their data. It needs a majority of the nodes. An empty key is no key.
 func WithKey(key string) ProduceOption {
 	return func(o *produceOptions) { o.key = key }
+}
+
+// WithLocal lets the key of [WithKey] need only one node, which never stores a key that it already
+// has. Two nodes may both store it, if neither has the other's event yet. It does not go with an
+// expectation or a timer.
+func WithLocal() ProduceOption {
+	return func(o *produceOptions) { o.local = true }
 }
 
 // WithExpect numbers the events, or fails with [ErrVersionConflict] if the expectation does not
@@ -80,7 +89,7 @@ func WithTime(t time.Time) ProduceOption {
 }
 
 // WithReplicas waits until this many nodes have the events, or else returns [ErrNotReplicated].
-// It does not go with a key, an expectation or a timer.
+// It does not go with an expectation, a timer, or a key that is not local.
 func WithReplicas(count int) ProduceOption {
 	return func(o *produceOptions) { o.replicas = count }
 }
@@ -88,7 +97,7 @@ func WithReplicas(count int) ProduceOption {
 // isPlain reports whether there are no options but attributes.
 func (o produceOptions) isPlain() bool {
 	return o.key == "" && o.parent == "" && o.expect == "" && o.ttl == 0 && o.replicas == 0 &&
-		o.schedule == schedule{}
+		o.schedule == schedule{} && !o.local
 }
 
 func collect(options []ProduceOption) produceOptions {
@@ -101,8 +110,8 @@ func collect(options []ProduceOption) produceOptions {
 
 // Produce stores an event, and returns when it is on disk.
 //
-// With a key, an expectation or a timer, it is sent again until a node answers, and is stored once.
-// Otherwise a lost answer is an [ErrUnknownOutcome].
+// If the answer is lost, it is sent again, and is stored once. If the node that may have a plain
+// event stays out of reach for 10 seconds, the error is [ErrUnknownOutcome].
 //
 // Concurrent calls with no options but attributes share requests. Each has its own outcome.
 func (c *Client) Produce(
@@ -145,11 +154,18 @@ func (c *call) store(
 	if err != nil {
 		return Produced{}, err
 	}
+	if o.local && o.key == "" {
+		return Produced{}, invalid("WithLocal needs WithKey")
+	}
 	r.method, r.path, r.key = http.MethodPost, "/events", o.key
 	if r.key == "" && (o.expect != "" || o.schedule != schedule{}) {
 		r.key = randomKey() // otherwise a repeat would conflict, or set a second timer
 	}
+	if r.key == "" || o.local {
+		c.tag = &tag{}
+	}
 	r.query = params{
+		"local":     o.local,
 		"namespace": namespace,
 		"attr":      attributes,
 		"parent":    o.parent,
@@ -165,8 +181,7 @@ func (c *call) store(
 	answer := struct {
 		Produced
 		remarks
-		Nodes int
-	}{Produced: Produced{Count: 1}, Nodes: o.replicas}
+	}{Produced: Produced{Count: 1}}
 	c.client.warnOnce(ctx, o.schedule.warning)
 	if err := c.write(ctx, r, plainRisk, &answer); err != nil {
 		return Produced{}, err
@@ -176,7 +191,7 @@ func (c *call) store(
 	if answer.Cancelled {
 		c.client.warnOfCancelledTimer(ctx, namespace, answer.Timer)
 	}
-	if answer.Nodes < o.replicas {
+	if answer.Nodes != 0 && answer.Nodes < o.replicas {
 		return answer.Produced, fmt.Errorf("%w: the events are stored, but so far on %d of %d nodes",
 			ErrNotReplicated, answer.Nodes, o.replicas)
 	}

@@ -2,8 +2,8 @@ package weir
 
 // Plain produces share requests when there are many. A node has a few slots, each for one attempt.
 // A produce that finds a free slot goes alone. The others wait in a queue, and the next free slot
-// sends them as one batch. That batch gets one attempt: if it certainly had no effect, each caller
-// goes on alone, and so gets its own outcome.
+// sends them as one batch. If its first attempt certainly had no effect, each caller goes on alone,
+// and so gets its own outcome. If it is in doubt, the batch is repeated whole, without a slot.
 
 import (
 	"container/list"
@@ -177,43 +177,54 @@ func (c *Client) takeSharers(cancel context.CancelFunc) ([]*sharer, []byte) {
 	return r.sharers, body
 }
 
-// sendShared makes the only attempt at a shared request. It calls release before it logs, because
-// the logger may produce events.
+// sendShared sends a shared request. It calls release after the first attempt, and before it logs,
+// because the logger may produce events.
 func (c *Client) sendShared(
 	ctx context.Context, n *node, sharers []*sharer, body []byte, release func(),
 ) (Produced, error) {
 	call := c.newCall(c.timeout)
-	call.once = true
-	r := request{method: http.MethodPost, path: "/events", contentType: jsonLines, body: body}
+	call.tag = &tag{}
+	r := request{
+		method: http.MethodPost, path: "/events", query: params{}, contentType: jsonLines, body: body,
+	}
 	answer := struct {
 		Produced
 		remarks
 	}{Produced: Produced{Count: 1}}
-	x, err := call.attemptAt(ctx, n, r, c.tokens.last())
+	x, err := call.attemptTagged(ctx, n, r, c.tokens.last())
 	if err == nil {
-		err = decodeAnswer(x, &answer)
+		err = decodeAnswer(x, &receipt{&answer})
+	}
+	if err != nil {
+		effect := effectOf(x, err)
+		hasLeft := effect != refusedForGood && ctx.Err() == nil
+		if hasLeft {
+			c.leave(n) // before the next request takes the slot
+		}
+		release()
+		if effect != inDoubt {
+			if hasLeft {
+				c.log.WarnContext(ctx, "weir: node failed", "node", n.url, "error", err)
+			}
+			return Produced{}, errGoAlone
+		}
+		if err = call.judge(ctx, x, err); err == nil {
+			err = call.do(ctx, r, &receipt{&answer})
+		}
 	}
 	if err == nil && (answer.Count != len(sharers) || len(answer.ID) != idDigits) {
 		err = errNotWeir
 	}
-	if err == nil {
-		release()
-		c.warnOnce(ctx, call.warnings...)
-		if answer.remarks != (remarks{}) {
-			c.report(ctx, answer.remarks, namespacesOf(sharers)...)
-		}
-		return answer.Produced, nil
+	if err != nil {
+		return Produced{}, err
 	}
-	effect := effectOf(x, err)
-	if effect != refusedForGood && ctx.Err() == nil {
-		c.leave(n)
-		release()
-		c.log.WarnContext(ctx, "weir: node failed", "node", n.url, "error", err)
+	c.lanes.keep(call.tag)
+	release()
+	c.warnOnce(ctx, call.warnings...)
+	if answer.remarks != (remarks{}) {
+		c.report(ctx, answer.remarks, namespacesOf(sharers)...)
 	}
-	if effect != inDoubt {
-		return Produced{}, errGoAlone
-	}
-	return Produced{}, fmt.Errorf("%s: %w", n.url, err)
+	return answer.Produced, nil
 }
 
 // answerSharers gives each caller its result. The events of a batch have consecutive counters.
@@ -226,7 +237,8 @@ func answerSharers(sharers []*sharer, first Produced, err error) {
 		switch err {
 		case nil:
 			id := fmt.Sprintf("%0*d%s", counterDigits, counter+uint64(i), first.ID[counterDigits:])
-			each.result = Produced{ID: id, Count: 1, Cursor: first.Cursor}
+			each.result = first
+			each.result.ID, each.result.Count = id, 1
 		case errGoAlone:
 			each.err = err
 		default:

@@ -36,7 +36,7 @@ type command struct {
 	ID, Pattern, Cancel, Park string
 	At                        *time.Time
 	Paused, Update            bool
-	Linearizable              bool
+	Linearizable, Local       bool
 	Callers                   [][]command
 
 	AnyAttributes attributes `json:"any_attributes"`
@@ -82,7 +82,7 @@ func (c command) run(ctx context.Context) (any, error) {
 		return c.produceMany(ctx), nil
 	case "produce_batch":
 		p, err := c.client.ProduceBatch(ctx, c.Namespace, c.events(), c.options()...)
-		return object{"id": p.ID, "count": p.Count}, err
+		return object{"id": p.ID, "count": p.Count, "repeated": p.Repeated, "nodes": p.Nodes}, err
 	case "consume":
 		return nil, c.consume(ctx)
 	case "pattern_of":
@@ -144,6 +144,7 @@ func (c command) produce(ctx context.Context) (object, error) {
 	number := orNull(p.Number, p.Number != 0)
 	return object{
 		"id": p.ID, "number": number, "repeated": p.Repeated, "timer": p.Timer, "due": p.Due,
+		"nodes": p.Nodes,
 	}, err
 }
 
@@ -161,7 +162,7 @@ func (c command) produceMany(ctx context.Context) [][]object {
 				if err != nil {
 					result = object{"error": describe(err)["error"], "detail": err.Error()}
 				} else if id, ok := result["id"]; ok {
-					result = object{"id": id}
+					result = object{"id": id, "repeated": result["repeated"], "nodes": result["nodes"]}
 				}
 				results[i] = append(results[i], result)
 			}
@@ -218,6 +219,9 @@ func (c command) options() []weir.ProduceOption {
 	options := []weir.ProduceOption{weir.WithKey(c.Key), weir.WithExpect(c.expectation())}
 	for name, value := range c.Attributes {
 		options = append(options, weir.WithAttribute(name, value...))
+	}
+	if c.Local {
+		options = append(options, weir.WithLocal())
 	}
 	if c.Delay != nil {
 		options = append(options, weir.WithDelay(c.Delay.duration()))
