@@ -211,10 +211,12 @@ final class Adapter {
     options = set(options, "replicas", (o, value) -> o.replicas(value.asInt()));
     options = set(options, "delay", (o, value) -> o.delay(seconds(value)));
     options = set(options, "at", (o, value) -> o.at(Instant.parse(value.asText())));
+    options = flag("local") ? options.local() : options;
     Produced produced = client.produce(namespace, options, events);
     return outcome(produced)
         .put("id", produced.id())
         .put("count", produced.count())
+        .put("nodes", produced.nodes().orElse(0))
         .put("timer", produced.timer().orElse(null))
         .put("due", produced.due().map(Instant::toString).orElse(null));
   }
@@ -251,7 +253,7 @@ final class Adapter {
   private JsonNode produceOne(JsonNode event) {
     try {
       Object result = new Adapter(client, ((ObjectNode) event).put("do", "produce")).run();
-      return ((ObjectNode) result).retain("id", "cancelled");
+      return ((ObjectNode) result).retain("id", "repeated", "nodes", "cancelled");
     } catch (WeirException | UncheckedIOException e) {
       return describe(e);
     }

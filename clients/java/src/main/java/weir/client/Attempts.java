@@ -24,13 +24,27 @@ final class Attempts {
   private static final long FIRST_CONNECT_MILLIS_MAX = 5000;
   private static final long RETRY_AFTER_SECONDS_MAX = 10;
   private static final long UPLOAD_BYTES_PER_MILLI = 16;
+  private static final long SETTLE_MILLIS = 10_000;
+  private static final long REPEAT_MILLIS_MIN = 1000;
   private static final long STOP_SILENCE_MILLIS = 5000;
   private static final long STOP_RETRY_MILLIS = 2000;
 
   /** After these errors nothing is stored, and another node or a later attempt may succeed. */
   private static final Set<String> REFUSALS =
       Set.of(
-          "no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow", "wrong_cluster");
+          "no_leader",
+          "busy",
+          "shutting_down",
+          "not_member",
+          "disk_full",
+          "slow",
+          "wrong_cluster",
+          "out_of_reach");
+
+  /** After these statuses, a further repeat would be refused too. */
+  private static final Set<Integer> LASTING_STATUSES = Set.of(400, 401, 403, 413, 501);
+
+  private static final Request PROBE = Request.get("/livez");
 
   private final Cluster cluster;
   private final long timeoutMillis;
@@ -43,9 +57,13 @@ final class Attempts {
   private long timeoutsInARow;
   private long retryAfterMillis;
   private Runnable slot; // frees the slot that the first attempt holds
+  private Tag tag; // of a plain produce
+  private Node next; // of the next repeat
+  private String answeredBy; // the header Weir-Node of the last answer
   private boolean isLease;
   private boolean repeatable = true;
   private boolean inDoubt;
+  private boolean hasWidened; // another thread replaces this one while it repeats a produce
   private Optional<String> warning = Optional.empty();
 
   private interface Decoder<T> {
@@ -98,6 +116,12 @@ final class Attempts {
     return this;
   }
 
+  /** Lets a plain produce be repeated. */
+  Attempts tagged() {
+    tag = new Tag(cluster.lanes);
+    return this;
+  }
+
   static long pauseMillis(long round) {
     long longest = Math.min(PAUSE_MILLIS_MAX, 25L << Math.min(round, 10));
     return ThreadLocalRandom.current().nextLong(longest / 2, longest);
@@ -141,9 +165,9 @@ final class Attempts {
     return send(request, answer -> Json.parse(answer.document()));
   }
 
-  /** Sends a write, which only a key makes safe to repeat. The advice is for a keyless write. */
+  /** Sends a write, which only a key or tag makes safe to repeat. The advice is for no key. */
   ObjectNode write(Request request, String advice) {
-    repeatable = request.key() != null;
+    repeatable = request.key() != null && tag == null;
     try {
       return send(request, Attempts::receipt);
     } catch (RuntimeException e) {
@@ -157,24 +181,31 @@ final class Attempts {
   }
 
   /**
-   * Makes one attempt at a write without a key. It asks for the request once it has a place and a
-   * token, and returns null if it gets no request or token. After an exception, see isInDoubt.
+   * Sends a shared request, and repeats it only if its first attempt is in doubt. It asks for the
+   * request once it has a place and a token, and returns null if it gets no request or token. After
+   * an exception, see isInDoubt. The caller calls freeSlot afterwards.
    */
-  ObjectNode writeOnce(Supplier<Request> source) {
+  ObjectNode writeShared(Supplier<Request> source) {
     repeatable = false;
-    try (Place place = takePlace(true)) {
+    Request request = null;
+    Place place = takePlace(true);
+    try (place) {
       Tokens.Token token = cluster.tokens.peek();
-      Request request = token == null ? null : source.get();
-      try {
-        return request == null ? null : attempt(place.node, request, token, Attempts::receipt);
-      } catch (IOException | WeirException e) {
-        cancellation.check();
-        if (!(e instanceof WeirException answer) || isNodesFault(answer)) {
-          leave(place.node, e);
-        }
+      request = token == null ? null : source.get();
+      return request == null ? null : attemptTagged(place.node, request, token, Attempts::receipt);
+    } catch (IOException | WeirException e) {
+      cancellation.check();
+      if (e instanceof WeirException answer && !mayPass(answer)) {
+        throw answer;
+      }
+      leave(place.node, e); // before the next request takes the slot
+      if (!isRepeat()) {
         throw unavailable(null, e);
       }
+      freeSlot();
+      failed(place.node, e);
     }
+    return send(request, Attempts::receipt);
   }
 
   /** Decodes the answer to a write, so that another service's JSON is not a success. */
@@ -193,7 +224,7 @@ final class Attempts {
     int nodes = cluster.nodes.size();
     long left = deadline - Cluster.nowMillis();
     boolean hopeless = failures.values().stream().filter(Attempts::isPermanent).count() == nodes;
-    if (left <= 0 || hopeless || (inDoubt && !repeatable)) {
+    if (left <= 0 || hopeless || (inDoubt && !mayRepeat())) {
       throw unavailable(null, error);
     }
     timeoutsInARow = error instanceof SocketTimeoutException ? timeoutsInARow + 1 : 0;
@@ -212,7 +243,25 @@ final class Attempts {
     if (earlier == null || !Objects.equals(earlier.getMessage(), error.getMessage())) {
       Cluster.LOG.log(WARNING, node + " has failed: " + error.getMessage());
     }
-    cluster.leave(node);
+    // Repeats take their own turns, or they would lead other calls back to the failed node.
+    if (next == null) {
+      cluster.leave(node);
+    }
+    next = isRepeat() ? cluster.after(node) : null;
+  }
+
+  private boolean isRepeat() {
+    return tag != null && tag.isRepeat();
+  }
+
+  private boolean mayRepeat() {
+    return repeatable || isRepeat();
+  }
+
+  /** The refusal of a repeat says nothing about the earlier attempts. */
+  private boolean mayPass(WeirException answer) {
+    return !answer.type().equals("unsettled")
+        && (isNodesFault(answer) || (isRepeat() && !LASTING_STATUSES.contains(answer.status())));
   }
 
   private UnavailableException unavailable(String firstCause, Exception error) {
@@ -249,14 +298,29 @@ final class Attempts {
   }
 
   private <T> T send(Request request, Decoder<T> decoder) {
-    deadline += uploadMillis(request);
+    deadline += isRepeat() ? 0 : uploadMillis(request);
+    try {
+      return sendToEach(request, decoder);
+    } finally {
+      if (hasWidened) {
+        cluster.threads.widen(-1);
+      }
+    }
+  }
+
+  private <T> T sendToEach(Request request, Decoder<T> decoder) {
     int lastDenial = 0;
     while (true) {
+      if (isRepeat() && !hasWidened && cluster.threads.includeCaller()) {
+        hasWidened = true;
+        cluster.threads.widen(1);
+      }
       Tokens.Token token;
       Place place;
       try {
         token = token();
-        place = takePlace(!isLease && !isHeld(request));
+        // A repeat in the pool would hold up other calls.
+        place = isRepeat() ? new Place(next, null) : takePlace(!isLease && !isHeld(request));
       } catch (RuntimeException | Error e) {
         freeSlot();
         throw e;
@@ -265,16 +329,18 @@ final class Attempts {
       Node node = place.node;
       Exception failure;
       try (place) {
-        return attempt(node, request, token, decoder);
+        return tag == null
+            ? attempt(node, request, token, decoder, repeatable)
+            : attemptTagged(node, request, token, decoder);
       } catch (IOException e) {
         failure = e;
       } catch (WeirException e) {
         // A token that expires during a request gets 403, and only the repeat gets 401.
-        if (e.status() != lastDenial && (e.status() == 401 || (e.status() == 403 && repeatable))) {
+        if (e.status() != lastDenial && (e.status() == 401 || (e.status() == 403 && mayRepeat()))) {
           lastDenial = e.status();
           continue;
         }
-        if (!isNodesFault(e)) {
+        if (!mayPass(e)) {
           throw e;
         }
         failure = e;
@@ -286,7 +352,7 @@ final class Attempts {
     }
   }
 
-  private void freeSlot() {
+  void freeSlot() {
     Runnable free = slot;
     slot = null;
     if (free != null) {
@@ -341,18 +407,73 @@ final class Attempts {
     }
   }
 
-  private <T> T attempt(Node node, Request request, Tokens.Token token, Decoder<T> decoder)
+  private <T> T attemptTagged(Node node, Request request, Tokens.Token token, Decoder<T> decoder)
       throws IOException {
+    Target known = node.target.get();
+    if (known == null || (!known.takesTags() && isRepeat())) {
+      askForNode(node, token);
+      node.target.compareAndSet(known, Target.of(answeredBy));
+    }
+    while (true) {
+      known = node.target.get();
+      if (!known.takesTags() && isRepeat()) {
+        throw new IOException("this node is too old to recognise a repeat");
+      }
+      try {
+        T result = attempt(node, tag.stamp(request, known), token, decoder, known.takesTags());
+        tag.noteSuccess();
+        return result;
+      } catch (WeirException e) {
+        if (!known.isContradicted(e, answeredBy)) {
+          throw e;
+        }
+        node.target.compareAndSet(known, known.corrected(answeredBy));
+      } finally {
+        if (!known.takesTags() && answeredBy != null) { // it has been upgraded
+          node.target.compareAndSet(known, Target.of(answeredBy));
+        }
+      }
+    }
+  }
+
+  /** Sets answeredBy. A proxy may refuse this path and still pass produces. */
+  private void askForNode(Node node, Tokens.Token token) throws IOException {
+    try {
+      attempt(node, PROBE, token, Exchange::document, true);
+    } catch (WeirException e) {
+      if (isNodesFault(e)) {
+        throw e;
+      }
+    }
+  }
+
+  private void noteLoss() {
+    inDoubt = true;
+    if (tag != null) {
+      tag.noteLoss();
+      deadline = Math.min(deadline, Cluster.nowMillis() + SETTLE_MILLIS);
+    }
+  }
+
+  private <T> T attempt(
+      Node node, Request request, Tokens.Token token, Decoder<T> decoder, boolean isSafe)
+      throws IOException {
+    answeredBy = null;
     if (!isHeld(request)) {
       node.expectAnswer();
     }
     // Without a second attempt, there is nothing to save time for.
-    long patience =
-        waitMillis + uploadMillis(request) + (repeatable ? silenceMillis : timeoutMillis);
+    long patience = waitMillis + uploadMillis(request) + (isSafe ? silence() : timeoutMillis);
+    if (request.tag() != null) { // a slow node gets the time that the repeats do not need
+      patience = Math.max(patience, deadline - Cluster.nowMillis() - SETTLE_MILLIS);
+    }
     Exchange exchange = newExchange(node, patience);
     try {
       exchange.start(request, token.secret, cluster.identity.uuid(), cluster.identity.lastId());
-      cluster.identity.noteHead(exchange);
+      if (request != PROBE) { // it checks no token, so it must not choose the cluster
+        cluster.identity.noteHead(exchange);
+      }
+      answeredBy = exchange.header("weir-node").orElse(null);
       if (exchange.status() == 401) {
         cluster.tokens.discard(token);
       }
@@ -362,7 +483,10 @@ final class Attempts {
       warning = exchange.header("weir-warning");
       return decoder.decode(exchange);
     } catch (IOException | RuntimeException | Error e) {
-      inDoubt |= e instanceof WeirException answer ? leavesDoubt(answer) : exchange.wasSent();
+      if (request != PROBE
+          && (e instanceof WeirException answer ? leavesDoubt(answer) : exchange.wasSent())) {
+        noteLoss();
+      }
       exchange.close();
       throw e;
     }
@@ -390,11 +514,16 @@ final class Attempts {
     return Math.min(request.body().length / UPLOAD_BYTES_PER_MILLI, silenceMillis);
   }
 
+  private long silence() {
+    long left = Math.max(deadline - Cluster.nowMillis(), REPEAT_MILLIS_MIN);
+    return isRepeat() ? Math.min(silenceMillis, left) : silenceMillis;
+  }
+
   private Exchange newExchange(Node node, long answerMillis) {
     // Only in the first round may another node be the faster choice.
     boolean hurries = cluster.nodes.size() > Math.max(count, 1);
-    long connect = hurries ? Math.min(silenceMillis, FIRST_CONNECT_MILLIS_MAX) : silenceMillis;
+    long connect = hurries ? Math.min(silence(), FIRST_CONNECT_MILLIS_MAX) : silence();
     return cancellation.watch(
-        new Exchange(node, new Exchange.Limits(connect, silenceMillis, answerMillis)));
+        new Exchange(node, new Exchange.Limits(connect, silence(), answerMillis)));
   }
 }

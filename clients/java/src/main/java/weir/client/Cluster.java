@@ -20,6 +20,7 @@ final class Cluster {
   final int places;
   final Threads threads;
   final Sharing sharing = new Sharing(this);
+  final Lanes lanes = new Lanes();
   final Futures futures = new Futures(this);
   final Subscriptions subscriptions = new Subscriptions(this);
   final Set<EventReader> readers = ConcurrentHashMap.newKeySet();
@@ -65,7 +66,11 @@ final class Cluster {
   }
 
   void leave(Node node) {
-    change(node, nodes.get((nodes.indexOf(node) + 1) % nodes.size()));
+    change(node, after(node));
+  }
+
+  Node after(Node node) {
+    return nodes.get((nodes.indexOf(node) + 1) % nodes.size());
   }
 
   void changeTo(Node node) {

@@ -8,7 +8,8 @@ import java.util.concurrent.atomic.AtomicReference;
  *
  * <p>A node names its cluster in each answer, and refuses a request that names another.
  *
- * <p>Each write also names the client's last id there, so that any node keeps their order.
+ * <p>Each write also names the client's last id there, so that any node keeps their order. A read
+ * of events or timers names it too, so that any node first waits for the client's writes.
  */
 final class Identity {
   static final class WrongClusterException extends IOException {

@@ -7,6 +7,7 @@ import java.util.LinkedHashSet;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicLong;
+import java.util.concurrent.atomic.AtomicReference;
 import javax.net.ssl.SSLContext;
 
 /** A client's state for one node: the places of its pool, idle connections, and its silence. */
@@ -18,6 +19,7 @@ final class Node {
 
   final URI uri;
   final SSLContext tls; // null for the JVM's default
+  final AtomicReference<Target> target = new AtomicReference<>(); // null before a plain produce
   private final int places;
   private final Deque<Connection> idle = new ArrayDeque<>(); // the newest is first
   private final Set<CompletableFuture<Void>> waiting = new LinkedHashSet<>();

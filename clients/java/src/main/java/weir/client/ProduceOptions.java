@@ -25,6 +25,15 @@ public final class ProduceOptions {
     return new ProduceOptions(query, requireNonNull(key));
   }
 
+  /**
+   * Lets the {@link #key} need only one node, which never stores a key that it already has. Two
+   * nodes may both store it, if neither has the other's event yet. It does not go with an expected
+   * version or a timer.
+   */
+  public ProduceOptions local() {
+    return new ProduceOptions(query.with("local", true), key);
+  }
+
   /** Numbers the events, and stores them only if the namespace has this version. */
   public ProduceOptions expect(Expect expect) {
     return new ProduceOptions(query.with("expect", expect), key);

@@ -3,6 +3,7 @@ package weir.client;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Instant;
 import java.util.Optional;
+import java.util.OptionalInt;
 import java.util.OptionalLong;
 
 /**
@@ -16,6 +17,7 @@ import java.util.OptionalLong;
  * @param timer the id of the first timer, if the produce had a delay or a time
  * @param due the time of the timers; empty if the produce is repeated
  * @param cancelled whether the key belongs to a cancelled timer, so that no event will appear
+ * @param nodes how many nodes had plain events on disk at the answer, if the node tells that
  */
 public record Produced(
     String id,
@@ -25,7 +27,21 @@ public record Produced(
     boolean repeated,
     Optional<String> timer,
     Optional<Instant> due,
-    boolean cancelled) {
+    boolean cancelled,
+    OptionalInt nodes) {
+  /** Makes a result without a number of nodes. */
+  public Produced(
+      String id,
+      String cursor,
+      long count,
+      OptionalLong number,
+      boolean repeated,
+      Optional<String> timer,
+      Optional<Instant> due,
+      boolean cancelled) {
+    this(id, cursor, count, number, repeated, timer, due, cancelled, OptionalInt.empty());
+  }
+
   /** Makes a result whose timer is not cancelled. */
   public Produced(
       String id,
@@ -52,6 +68,12 @@ public record Produced(
         answer.path("repeated").asBoolean(),
         Json.optionalText(answer, "timer"),
         Json.optionalTime(answer, "due"),
-        answer.path("cancelled").asBoolean());
+        answer.path("cancelled").asBoolean(),
+        answer.has("nodes") ? OptionalInt.of(answer.get("nodes").asInt()) : OptionalInt.empty());
+  }
+
+  /** Returns the result for one event of a shared request. */
+  Produced forOne(String own) {
+    return new Produced(own, cursor, 1, number, repeated, timer, due, cancelled, nodes);
   }
 }

@@ -96,6 +96,9 @@ final class Producer {
     if (events.isEmpty()) {
       throw new IllegalArgumentException("a batch needs at least one event");
     }
+    if (options.query.hasAny("local") && options.key == null) {
+      throw new IllegalArgumentException("local needs a key");
+    }
     // Without a key, a retry would conflict with its own events, or set a second timer.
     boolean needsKey = options.query.hasAny("expect", "delay", "at");
     return request(
@@ -104,7 +107,8 @@ final class Producer {
 
   private Produced send(
       String namespace, Request request, ProduceOptions options, Attempts attempts) {
-    ObjectNode answer = attempts.write(request, ADVICE);
+    boolean isPlain = request.key() == null || options.query.hasAny("local");
+    ObjectNode answer = (isPlain ? attempts.tagged() : attempts).write(request, ADVICE);
     logRemark(cluster, namespace, answer);
     attempts.warning().ifPresent(cluster::warnOnce);
     warnIfCancelled(namespace, answer);

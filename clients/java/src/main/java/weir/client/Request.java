@@ -2,12 +2,26 @@ package weir.client;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-/** An HTTP request for any node. {@code key} is its idempotency key, or null. */
-record Request(String method, String target, String contentType, byte[] body, String key) {
+/**
+ * An HTTP request. {@code key} is its idempotency key. {@code tag} and the uuid of the expected
+ * {@code node} belong to one attempt. All three may be null.
+ */
+record Request(
+    String method,
+    String target,
+    String contentType,
+    byte[] body,
+    String key,
+    String tag,
+    String node) {
   Request {
     if (key != null && !fitsHeader(key)) {
       throw new IllegalArgumentException("a key must be printable ASCII: encode or hash it");
     }
+  }
+
+  Request(String method, String target, String contentType, byte[] body, String key) {
+    this(method, target, contentType, body, key, null, null);
   }
 
   static Request get(String target) {
@@ -31,6 +45,13 @@ record Request(String method, String target, String contentType, byte[] body, St
     return text.chars().allMatch(c -> c >= ' ' && c <= '~');
   }
 
+  /** {@code repeat} is the value of that parameter, or null. */
+  Request tagged(String newTag, String expected, String repeat) {
+    String separator = target.contains("?") ? "&" : "?";
+    String suffix = repeat == null ? "" : separator + "repeat=" + Parameters.escape(repeat);
+    return new Request(method, target + suffix, contentType, body, key, newTag, expected);
+  }
+
   /** Returns whether the node holds the answer back until it has certain events. */
   boolean waitsForCursor() {
     return target.contains("wait-for=");
@@ -49,8 +70,15 @@ record Request(String method, String target, String contentType, byte[] body, St
     }
     addHeader(head, "Authorization", token == null ? null : "Bearer " + token);
     addHeader(head, "If-Weir-Cluster", cluster);
-    addHeader(head, "Weir-Last-Id", method.equals("POST") ? lastId : null);
+    addHeader(head, "Weir-Last-Id", followsWrites() ? lastId : null);
+    addHeader(head, "Weir-Tag", tag);
+    addHeader(head, "If-Weir-Node", node);
     return head.append("\r\n").toString().getBytes(UTF_8);
+  }
+
+  private boolean followsWrites() {
+    return method.equals("POST")
+        || (method.equals("GET") && (target.startsWith("/events") || target.startsWith("/timers")));
   }
 
   private static void addHeader(StringBuilder head, String name, Object value) {

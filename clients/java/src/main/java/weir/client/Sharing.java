@@ -8,7 +8,6 @@ import java.util.HashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
-import java.util.OptionalLong;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
@@ -19,7 +18,8 @@ import java.util.stream.Collectors;
  * Lets waiting plain produces share a request.
  *
  * <p>Each node has a few slots, and each slot carries one attempt at a time. A produce that finds
- * no free slot joins the queue, and a slot that becomes free takes the oldest waiters.
+ * no free slot joins the queue, and a slot that becomes free takes the oldest waiters. If their
+ * request is in doubt, it is repeated whole, without a slot.
  */
 final class Sharing {
   private static final int SLOTS = 4;
@@ -189,18 +189,18 @@ final class Sharing {
 
   /** Wakes the waiters only after the slot is free, because futures run the application's code. */
   private void send(Batch batch, Runnable slot) {
-    var attempts = new Attempts(cluster, cluster.timeoutMillis, 0, batch.cancellation);
+    var attempts = new Attempts(cluster, cluster.timeoutMillis, 0, batch.cancellation).tagged();
     JsonNode answer = null;
     Throwable failure = null;
     try {
-      answer = attempts.writeOnce(() -> take(batch));
+      answer = attempts.inSlot(slot).writeShared(() -> take(batch));
     } catch (RuntimeException | Error e) {
       failure = e;
     } finally {
       if (isForming(batch)) { // without a place or a token, the waiters go on singly
         take(batch);
       }
-      slot.run();
+      attempts.freeSlot();
     }
     if (answer != null) {
       attempts.warning().ifPresent(cluster::warnOnce);
@@ -252,12 +252,12 @@ final class Sharing {
       Producer.logRemark(cluster, "one of " + namespaces(waiters), answer);
     }
     var counter = new BigInteger(first.substring(0, COUNTER_DIGITS));
-    String cursor = answer.path("cursor").asText();
+    Produced all = Produced.of(answer);
     for (Waiter waiter : waiters) {
       String digits = counter.toString();
       String id =
           "0".repeat(COUNTER_DIGITS - digits.length()) + digits + first.substring(COUNTER_DIGITS);
-      waiter.result.complete(new Produced(id, cursor, 1, OptionalLong.empty(), false));
+      waiter.result.complete(all.forOne(id));
       counter = counter.add(BigInteger.ONE);
     }
   }

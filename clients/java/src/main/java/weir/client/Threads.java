@@ -17,7 +17,7 @@ final class Threads {
   final ExecutorService prompt;
 
   /** Has one thread for each place of the pool, and a queue. */
-  final ExecutorService queued;
+  final ThreadPoolExecutor queued;
 
   private final Set<Thread> all = ConcurrentHashMap.newKeySet();
 
@@ -25,17 +25,26 @@ final class Threads {
     prompt =
         new ThreadPoolExecutor(
             0, Integer.MAX_VALUE, IDLE_SECONDS, SECONDS, new SynchronousQueue<>(), this::create);
-    var pool =
+    queued =
         new ThreadPoolExecutor(
-            places, places, IDLE_SECONDS, SECONDS, new LinkedBlockingQueue<>(), this::create);
-    pool.allowCoreThreadTimeOut(true);
-    queued = pool;
+            places,
+            Integer.MAX_VALUE,
+            IDLE_SECONDS,
+            SECONDS,
+            new LinkedBlockingQueue<>(),
+            this::create);
+    queued.allowCoreThreadTimeOut(true);
   }
 
   static Thread daemon(String name, Runnable task) {
     var thread = new Thread(task, name);
     thread.setDaemon(true);
     return thread;
+  }
+
+  /** Changes the number of threads for the queue, so that a long task holds up no other. */
+  synchronized void widen(int count) {
+    queued.setCorePoolSize(queued.getCorePoolSize() + count);
   }
 
   boolean includeCaller() {

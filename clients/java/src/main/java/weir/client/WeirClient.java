@@ -43,12 +43,12 @@ public final class WeirClient implements AutoCloseable {
     return namespace.replaceAll("[*?\\[\\\\]", "\\\\$0");
   }
 
-  /** Stores plain events, all or none. A lost answer is an {@link UnknownOutcomeException}. */
+  /** Stores plain events, like {@link #produce(String, ProduceOptions, List)}. */
   public Produced produce(String namespace, NewEvent... events) {
     return produce(namespace, List.of(events));
   }
 
-  /** Stores plain events, all or none. A lost answer is an {@link UnknownOutcomeException}. */
+  /** Stores plain events, like {@link #produce(String, ProduceOptions, List)}. */
   public Produced produce(String namespace, List<NewEvent> events) {
     return produce(namespace, ProduceOptions.defaults(), events);
   }
@@ -59,8 +59,9 @@ public final class WeirClient implements AutoCloseable {
   }
 
   /**
-   * Stores all events or none. With a key, an expected version or a timer, they are sent again
-   * until a node answers, and are stored once.
+   * Stores all events or none. If the answer is lost, they are sent again, and are stored once. The
+   * outcome of plain events is unknown if the node that may have them stays out of reach for 10
+   * seconds.
    *
    * @throws VersionConflictException if the namespace has another version
    * @throws UnavailableException if no node has taken the events

@@ -66,7 +66,7 @@ public final class WeirClientBuilder {
 
   /**
    * Sets the most requests at a node at once; other calls wait. The default is 32. Tails, workers,
-   * and requests that wait for replicas or a cursor do not count.
+   * repeats of plain produces, and requests that wait for replicas or a cursor do not count.
    */
   public WeirClientBuilder maxConnections(int count) {
     if (count < 1) {

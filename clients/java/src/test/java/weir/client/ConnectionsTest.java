@@ -107,8 +107,11 @@ class ConnectionsTest {
   }
 
   @Test
-  void uploadThatTheNodeDoesNotTakeEnds() {
+  void uploadThatTheNodeDoesNotTakeEnds() throws Exception {
     try (var impatient = node.client().timeout(Duration.ofSeconds(1)).build()) {
+      var first = impatient.produceAsync("/a", EVENT); // so that the upload needs no probe
+      node.expect().answer(201, STORED);
+      first.get();
       var large = NewEvent.bytes(new byte[16 << 20]);
       var error = assertThrows(UnknownOutcomeException.class, () -> impatient.produce("/a", large));
       assertTrue(error.getMessage().contains("silent"), error.getMessage());

@@ -18,6 +18,9 @@ final class FakeNode implements AutoCloseable {
 
   private final ServerSocket listener = new ServerSocket(0, 8, InetAddress.getByName("127.0.0.1"));
 
+  /** Without it, the node takes no tags. */
+  String uuid;
+
   /** A request, with its head and body as text. */
   record Call(Socket socket, String text) {
     /** Begins an answer. Single quotes stand for double quotes. */
@@ -42,7 +45,14 @@ final class FakeNode implements AutoCloseable {
 
     /** Waits for another request on this connection. */
     Call expectNext(String... parts) throws IOException {
-      return readRequest(socket, parts);
+      return readRequest(socket).require(parts);
+    }
+
+    private Call require(String... parts) {
+      for (String part : parts) {
+        assertTrue(text.contains(part), part + " is not in " + text);
+      }
+      return this;
     }
 
     Call write(String bytes) throws IOException {
@@ -60,15 +70,24 @@ final class FakeNode implements AutoCloseable {
   }
 
   WeirClientBuilder client() {
-    return WeirClient.builder("http://127.0.0.1:" + listener.getLocalPort());
+    return WeirClient.builder(url());
   }
 
-  /** Waits for the next request, which must contain all these texts. */
+  String url() {
+    return "http://127.0.0.1:" + listener.getLocalPort();
+  }
+
+  /** Waits for the next request but /livez, which must contain all these texts. */
   Call expect(String... parts) throws IOException {
-    return readRequest(listener.accept(), parts);
+    Call call = readRequest(listener.accept());
+    while (call.text.startsWith("GET /livez ")) {
+      call.answer(200, "ok", uuid == null ? new String[0] : new String[] {"Weir-Node: " + uuid});
+      call = readRequest(listener.accept());
+    }
+    return call.require(parts);
   }
 
-  private static Call readRequest(Socket socket, String... parts) throws IOException {
+  private static Call readRequest(Socket socket) throws IOException {
     socket.setSoTimeout(WAIT_MILLIS);
     var in = new BufferedReader(new InputStreamReader(socket.getInputStream(), UTF_8));
     var text = new StringBuilder();
@@ -81,9 +100,6 @@ final class FakeNode implements AutoCloseable {
     }
     for (int i = 0; i < length; i++) {
       text.append((char) in.read());
-    }
-    for (String part : parts) {
-      assertTrue(text.indexOf(part) >= 0, part + " is not in " + text);
     }
     return new Call(socket, text.toString());
   }
