@@ -15,11 +15,13 @@ use tokio::time::{Instant, sleep, timeout};
 use crate::client::Cluster;
 use crate::connection::Limits;
 use crate::http::{Answer, Failure, Request};
+use crate::tag::Tag;
 use crate::token::{Bearer, Token};
 use crate::{Client, Error, ErrorKind, Result};
 
 /// For the TCP handshake, while other nodes are untried.
 const FIRST_CONNECT_TIME_MAX: Duration = Duration::from_secs(3);
+const REPEAT_TIME_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MIN: Duration = Duration::from_millis(25);
 const PAUSE_MAX: Duration = Duration::from_secs(1);
 
@@ -58,6 +60,8 @@ pub(crate) struct Attempts {
     pub cluster: Arc<Cluster>,
     /// A [slot](crate::sharing), which the first attempt gives back.
     pub slot: Option<OwnedSemaphorePermit>,
+    /// Of a plain produce.
+    pub tag: Option<Tag>,
     role: Role,
     timeout: Duration,
     /// The time that one node has for its next bytes.
@@ -83,6 +87,7 @@ impl Attempts {
         Self {
             cluster: Arc::clone(&client.0),
             slot: None,
+            tag: None,
             role: Role::Pooled,
             timeout,
             silence: client.0.silence().min(timeout / 2),
@@ -123,11 +128,18 @@ impl Attempts {
     }
 
     pub fn left(&self) -> Duration {
-        self.timeout.saturating_sub(self.started.elapsed().saturating_sub(self.wait()))
+        let left = self.timeout.saturating_sub(self.started.elapsed().saturating_sub(self.wait()));
+        left.min(self.tag.as_ref().and_then(Tag::left).unwrap_or(left))
+    }
+
+    /// Returns whether a tagged attempt is in doubt.
+    fn is_repeat(&self) -> bool {
+        self.tag.as_ref().and_then(Tag::left).is_some()
     }
 
     pub fn limits(&self) -> Limits {
-        let mut limits = Limits::uniform(self.silence);
+        let most = if self.is_repeat() { self.left().max(REPEAT_TIME_MIN) } else { self.silence };
+        let mut limits = Limits::uniform(self.silence.min(most));
         if self.cluster.nodes.len() > self.count.max(1) {
             limits.connect = limits.connect.min(FIRST_CONNECT_TIME_MAX);
         }
@@ -150,18 +162,19 @@ impl Attempts {
         }
     }
 
-    /// Sends a write. Without a key, a lost answer ends it, with `doubt` as the error's advice.
+    /// Sends a write. Without a key or tag, a lost answer ends it. `doubt` is the error's advice.
     pub async fn write<T: DeserializeOwned>(
         mut self,
         mut request: Request,
         key: Option<String>,
         doubt: &str,
     ) -> Result<T> {
-        match &key {
-            Some(key) => request.set_key(key)?,
-            None => self.is_repeatable = false,
+        if let Some(key) = &key {
+            request.set_key(key)?;
         }
-        self.call(request).await.map_err(|error| {
+        self.is_repeatable = key.is_some() && self.tag.is_none();
+        let result = self.call(request).await.inspect(|_| self.cluster.keep_lane(self.tag.take()));
+        result.map_err(|error| {
             // An earlier attempt may still be stored, unless the version is too high for it now.
             if !self.is_in_doubt || error.problem().expectation.as_deref() == Some("too_low") {
                 return error;
@@ -172,6 +185,18 @@ impl Attempts {
             };
             Error::new(ErrorKind::UnknownOutcome { key }, detail)
         })
+    }
+
+    /// Repeats a plain produce, whose first attempt the caller has made at the node `index`.
+    pub async fn repeat<T: DeserializeOwned>(
+        &mut self,
+        request: Request,
+        index: usize,
+        failure: Failure,
+    ) -> Result<T> {
+        (self.node, self.is_repeatable) = (index, false);
+        self.failed(failure).await?;
+        self.call(request).await
     }
 
     async fn send(&mut self, request: &mut Request, reads_whole: bool) -> Result<Answer> {
@@ -199,6 +224,13 @@ impl Attempts {
                 Some(403) if is_renewable && error.code() == Some("denied") && !has_rechecked => {
                     (refused, has_rechecked) = (None, true);
                 }
+                _ if error.code() == Some("unsettled") => {
+                    self.is_in_doubt = true;
+                    return Err(error);
+                }
+                None | Some(400 | 401 | 403 | 413 | 501) => return Err(error),
+                // The refusal of a repeat says nothing about the earlier attempts.
+                _ if self.is_repeat() => self.failed(Failure::Refused(error.to_string())).await?,
                 _ => return Err(error),
             }
         }
@@ -235,26 +267,33 @@ impl Attempts {
         bearer: Option<Bearer>,
         reads_whole: bool,
     ) -> Result<Answer, Failure> {
-        let (role, mut limits) = (self.role, self.limits());
-        if !self.is_repeatable {
-            // There is no second attempt to save time for.
-            limits.answer = limits.answer.max(self.left().saturating_add(self.wait()));
-        }
-        self.node = self.cluster.choose();
+        let (role, limits, is_repeat) = (self.role, self.limits(), self.is_repeat());
+        let patience = if self.is_repeatable {
+            Duration::ZERO
+        } else {
+            self.left().saturating_add(self.wait())
+        };
+        // A repeat in the pool would hold up other calls.
+        self.node = if is_repeat {
+            (self.node + 1) % self.cluster.nodes.len()
+        } else {
+            self.cluster.choose()
+        };
         let node = &self.cluster.nodes[self.node];
         let _place = match role {
             // The first place cannot block the others, so a lone caller is spared a task.
-            Role::Pooled => match node.take_first_place() {
-                None => return self.attempt_in_task(request, bearer, limits, reads_whole).await,
+            Role::Pooled if !is_repeat => match node.take_first_place() {
+                None => return self.attempt_in_task(request, bearer, patience, reads_whole).await,
                 place => place,
             },
-            Role::Lease | Role::Held(_) => None,
+            _ => None,
         };
         let _slot = self.slot.take();
         if !matches!(role, Role::Held(_)) {
             node.expect_answer();
         }
-        self.cluster.exchange(self.node, request, bearer.as_ref(), limits, reads_whole).await
+        let attempt = Attempt { request, bearer: bearer.as_ref(), limits, patience, reads_whole };
+        self.cluster.exchange(self.node, attempt, self.tag.as_mut()).await
     }
 
     /// In a task, the attempt gives its place back even if the caller stops polling it, as
@@ -263,25 +302,26 @@ impl Attempts {
         &mut self,
         request: &Request,
         bearer: Option<Bearer>,
-        mut limits: Limits,
+        patience: Duration,
         reads_whole: bool,
     ) -> Result<Answer, Failure> {
         let (cluster, request) = (Arc::clone(&self.cluster), request.clone());
         let (slot, left, began) = (self.slot.take(), self.left(), Instant::now());
-        let least = self.limits().answer;
+        let (limits, mut tag) = (self.limits(), self.tag.take());
         let mut task = Aborting(tokio::spawn(async move {
             let _slot = slot;
             let (index, _place) = timeout(left, cluster.take_place()).await.ok()?;
-            limits.answer = least.max(limits.answer.saturating_sub(began.elapsed()));
+            let (patience, bearer) = (patience.saturating_sub(began.elapsed()), bearer.as_ref());
             cluster.nodes[index].expect_answer();
-            let answer = cluster.exchange(index, &request, bearer.as_ref(), limits, reads_whole);
-            Some((index, answer.await))
+            let attempt = Attempt { request: &request, bearer, limits, patience, reads_whole };
+            let answer = cluster.exchange(index, attempt, tag.as_mut()).await;
+            Some((index, answer, tag))
         }));
         let ended = |_| Failure::Broken("the runtime has ended".into());
         let outcome = (&mut task.0).await.map_err(ended)?;
         let cause = || if self.failures.is_empty() { no_place() } else { self.unavailable() };
-        let (index, result) = outcome.ok_or_else(|| Failure::Final(cause()))?;
-        self.node = index;
+        let (index, result, tag) = outcome.ok_or_else(|| Failure::Final(cause()))?;
+        (self.node, self.tag) = (index, tag);
         result
     }
 
@@ -290,20 +330,27 @@ impl Attempts {
         if let Failure::Final(error) = failure {
             return Err(error);
         }
+        let was_repeat = self.is_repeat();
         self.is_in_doubt |= failure.is_in_doubt();
+        if let Some(tag) = self.tag.as_mut().filter(|_| failure.is_in_doubt()) {
+            tag.note_loss();
+        }
         let nodes = &self.cluster.nodes;
         if self.failures.get(&self.node).map(mem::discriminant) != Some(mem::discriminant(&failure))
         {
             tracing::warn!(node = nodes[self.node].url, cause = %failure, "a node has failed");
         }
+        // Repeats take their own turns, or they would lead other calls back to the failed node.
+        if !was_repeat {
+            self.cluster.leave(self.node);
+        }
         self.failures.insert(self.node, failure);
         self.count += 1;
-        self.cluster.leave(self.node);
 
         let hopeless = self.failures.values().filter(|each| matches!(each, Failure::Hopeless(_)));
         if self.left().is_zero()
             || hopeless.count() == nodes.len()
-            || (self.is_in_doubt && !self.is_repeatable)
+            || (self.is_in_doubt && !self.is_repeatable && !self.is_repeat())
         {
             return Err(self.unavailable());
         }
@@ -352,17 +399,51 @@ impl<T> Drop for Aborting<T> {
     }
 }
 
+/// The arguments of one attempt.
+#[derive(Clone, Copy)]
+pub(crate) struct Attempt<'a> {
+    pub request: &'a Request,
+    pub bearer: Option<&'a Bearer>,
+    pub limits: Limits,
+    /// The time that a write has left, unless its key allows a repeat.
+    pub patience: Duration,
+    pub reads_whole: bool,
+}
+
+impl Attempt<'_> {
+    /// Gives a slow node all the time that is not `reserved` for repeats.
+    pub fn patient_limits(&self, reserved: Duration) -> Limits {
+        let answer = self.limits.answer.max(self.patience.saturating_sub(reserved));
+        Limits { answer, ..self.limits }
+    }
+}
+
 impl Cluster {
     /// Makes one attempt at one node, and returns its answer only if that is a success.
     pub async fn exchange(
         &self,
         index: usize,
+        attempt: Attempt<'_>,
+        tag: Option<&mut Tag>,
+    ) -> Result<Answer, Failure> {
+        let (node, Attempt { request, bearer, .. }) = (&self.nodes[index], attempt);
+        if let Some(tag) = tag {
+            return tag.exchange(self, node, attempt).await;
+        }
+        let answer = self
+            .identity
+            .send(node, request, bearer, attempt.patient_limits(Duration::ZERO))
+            .await?;
+        self.accept(request, answer, attempt.reads_whole).await
+    }
+
+    /// Returns the answer only if it is a success.
+    pub async fn accept(
+        &self,
         request: &Request,
-        bearer: Option<&Bearer>,
-        limits: Limits,
+        mut answer: Answer,
         reads_whole: bool,
     ) -> Result<Answer, Failure> {
-        let mut answer = self.identity.send(&self.nodes[index], request, bearer, limits).await?;
         match answer.status {
             200..300 if reads_whole => answer.whole = answer.bytes().await?,
             200..300 => {}

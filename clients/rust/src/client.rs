@@ -17,6 +17,7 @@ use crate::backoff::Backoffs;
 use crate::http::Node;
 use crate::identity::Identity;
 use crate::sharing::Queue;
+use crate::tag::Lane;
 use crate::token::{Token, bearer};
 use crate::{Error, Result};
 
@@ -35,6 +36,7 @@ pub(crate) struct Cluster {
     pub token: Token,
     pub timeout: Duration,
     pub sharing: Mutex<Queue>,
+    pub lanes: Mutex<Vec<Lane>>,
     pub backoffs: Backoffs,
     warned: Mutex<HashSet<String>>,
 }
@@ -138,8 +140,8 @@ impl ClientBuilder {
 
     /// Limits the requests under way at each node. The default is 32.
     ///
-    /// Further calls wait for their turn, within the timeout. Tails and workers have their own
-    /// connections.
+    /// Further calls wait for their turn, within the timeout. Tails, workers and the repeats of
+    /// plain produces have their own connections.
     pub fn max_connections(mut self, count: usize) -> Self {
         self.max_connections = count;
         self
@@ -178,6 +180,7 @@ impl ClientBuilder {
             token: self.token?,
             timeout: self.timeout,
             sharing: Mutex::default(),
+            lanes: Mutex::default(),
             backoffs: Backoffs::default(),
             warned: Mutex::default(),
         })))

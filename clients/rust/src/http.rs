@@ -21,6 +21,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::connection::{Activity, Connection, Limits, describe};
 use crate::sharing::SLOTS;
+use crate::tag::Target;
 use crate::{Attributes, Error, Result};
 
 /// An idle connection that is not ready after this time is replaced.
@@ -70,6 +71,15 @@ impl Failure {
     pub fn is_in_doubt(&self) -> bool {
         matches!(self, Self::Broken(_) | Self::Silent { is_sent: true })
     }
+
+    /// Converts the failure of a request that only prepares a write.
+    pub fn without_doubt(self) -> Self {
+        match self {
+            Self::Broken(cause) => Self::Refused(cause),
+            Self::Silent { .. } => Self::Silent { is_sent: false },
+            other => other,
+        }
+    }
 }
 
 impl fmt::Display for Failure {
@@ -90,6 +100,8 @@ impl From<Error> for Failure {
             (Some("wrong_cluster"), _) => Self::Hopeless(error.to_string()),
             (Some("no_leader" | "busy" | "shutting_down"), _)
             | (Some("not_member" | "disk_full" | "slow"), _) => Self::Refused(error.to_string()),
+            (Some("out_of_reach"), _) => Self::Refused(error.to_string()),
+            (Some("unsettled"), _) => Self::Final(error),
             (_, Some(500 | 502..)) => Self::Broken(error.to_string()),
             _ => Self::Final(error),
         }
@@ -106,9 +118,9 @@ impl From<serde_json::Error> for Failure {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Request {
     pub method: Method,
-    path: String,
+    pub path: String,
     query: Vec<(&'static str, String)>,
-    headers: HeaderMap,
+    pub headers: HeaderMap,
     pub body: Bytes,
 }
 
@@ -142,6 +154,11 @@ impl Request {
 
     pub fn has_any(&self, names: &[&str]) -> bool {
         self.query.iter().any(|(name, _)| names.contains(name))
+    }
+
+    pub fn follows_writes(&self) -> bool {
+        let is_read = || self.path == "/events" || self.path.starts_with("/timers");
+        self.method == Method::POST || (self.method == Method::GET && is_read())
     }
 
     pub fn add_attributes(&mut self, name: &'static str, attributes: &Attributes) -> Result<()> {
@@ -184,6 +201,7 @@ pub(crate) struct Node {
     pub places: Arc<Semaphore>,
     /// See [`crate::sharing`].
     pub slots: Arc<Semaphore>,
+    pub target: Mutex<Target>,
     /// The start of the oldest attempt since the node's last bytes.
     silent_since: Mutex<Option<Instant>>,
     uri: Uri,
@@ -210,6 +228,7 @@ impl Node {
             url,
             places: Semaphore::new(places.min(Semaphore::MAX_PERMITS)).into(),
             slots: Semaphore::new(SLOTS).into(),
+            target: Mutex::default(),
             silent_since: Mutex::default(),
             uri,
             tls,
@@ -292,6 +311,7 @@ impl Node {
         Ok(Answer {
             status: head.status.as_u16(),
             cluster: head.headers.get("weir-cluster").cloned(),
+            node_uuid: head.headers.get("weir-node").cloned(),
             last_id: head.headers.get("weir-last-id").cloned(),
             warnings: head.headers.get_all("weir-warning").iter().cloned().collect(),
             silence: limits.answer,
@@ -338,6 +358,7 @@ impl Node {
 pub(crate) struct Answer {
     pub status: u16,
     pub cluster: Option<HeaderValue>,
+    pub node_uuid: Option<HeaderValue>,
     pub last_id: Option<HeaderValue>,
     pub warnings: Vec<HeaderValue>,
     /// The longest wait for the next bytes.

@@ -3,14 +3,16 @@
 //! A node names its cluster in each answer, and refuses a request that names another.
 //!
 //! Each write also names the client's last id in that cluster, so that any node keeps their order.
+//! A read of events or timers names it too, so that any node first waits for the client's writes.
 
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
+use hyper::HeaderMap;
 use hyper::header::{AUTHORIZATION, HeaderValue};
-use hyper::{HeaderMap, Method};
 
 use crate::connection::Limits;
 use crate::http::{Answer, Failure, Node, Request};
+use crate::tag::PROBE_PATH;
 use crate::token::Bearer;
 use crate::{Error, Result};
 
@@ -47,13 +49,15 @@ impl Identity {
         if let Some(uuid) = self.uuid.get() {
             headers.insert("if-weir-cluster", uuid.clone());
         }
-        if let (&Method::POST, Some(last_id)) = (&request.method, &*self.last_id()) {
+        if let (true, Some(last_id)) = (request.follows_writes(), &*self.last_id()) {
             headers.insert("weir-last-id", last_id.clone());
         }
         let answer = node.send(connection, request, headers, limits).await?;
         if let Some(found) = &answer.cluster {
             // A node that refuses the token may be foreign, and 421 has a better text of its own.
-            if found != "none" && ![401, 403, 421].contains(&answer.status) {
+            // The probe checks no token.
+            let is_proof = request.path != PROBE_PATH && ![401, 403, 421].contains(&answer.status);
+            if found != "none" && is_proof {
                 self.adopt(found).map_err(Failure::Broken)?;
                 // Concurrent or repeated writes may name older events.
                 let mut last_id = self.last_id();

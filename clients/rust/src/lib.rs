@@ -43,6 +43,7 @@ mod selection;
 mod sharing;
 mod stream;
 mod subscription;
+mod tag;
 mod timer;
 mod token;
 mod transaction;

@@ -12,6 +12,7 @@ use crate::attempts::{Attempts, unique_key};
 use crate::http::Request;
 use crate::leases::Queue;
 use crate::sharing::{DATA_BYTES_MAX, share};
+use crate::tag::Tag;
 use crate::timer::{format_due, parse_due};
 use crate::{Attributes, Client, Error, ErrorKind, NewEvent, Result};
 
@@ -70,7 +71,8 @@ pub struct Produced {
     /// The produce has repeated the key of a timer that was cancelled, so no event will appear.
     #[serde(default)]
     pub cancelled: bool,
-    nodes: Option<u32>,
+    /// How many nodes had plain events on disk at the answer, if the node tells that.
+    pub nodes: Option<u32>,
     pub(crate) remark: Option<String>,
 }
 
@@ -88,8 +90,8 @@ fn one() -> u64 {
 impl Client {
     /// Stores an event.
     ///
-    /// With a key, an expected version or a timer, it is sent until a node answers, and is stored
-    /// once. Otherwise a lost answer gives [`ErrorKind::UnknownOutcome`].
+    /// If the answer is lost, it is sent again, and is stored once. If the node that may have a
+    /// plain event stays out of reach for 10 seconds, that gives [`ErrorKind::UnknownOutcome`].
     ///
     /// Concurrent calls with no options but attributes share requests. Each has its own outcome.
     pub fn produce(&self, namespace: impl AsRef<str>, event: impl Into<NewEvent>) -> Produce {
@@ -136,6 +138,15 @@ impl Produce {
     /// Sets an idempotency key: a repeat stores nothing, and gets the first result.
     pub fn key(mut self, key: impl Into<String>) -> Self {
         self.key = Some(key.into());
+        self
+    }
+
+    /// Lets the [key](Self::key) need only one node, which never stores a key that it already has.
+    ///
+    /// Two nodes may both store it, if neither has the other's event yet. It does not go with an
+    /// expected version or a timer.
+    pub fn local(mut self) -> Self {
+        self.request.set("local", true);
         self
     }
 
@@ -239,6 +250,10 @@ impl Produce {
         if let Some(mistake) = self.mistake {
             return Err(mistake);
         }
+        let is_local = self.request.has_any(&["local"]);
+        if is_local && self.key.is_none() {
+            return Err(Error::invalid("local needs a key"));
+        }
         let is_plain = self.is_plain();
         self.encode()?;
         let mut attempts = Attempts::new(&self.client);
@@ -255,6 +270,7 @@ impl Produce {
         // Without a key, a repeat would conflict with its own events, or set a second timer.
         let needs_key = self.request.has_any(&["expect", "delay", "at"]);
         let key = self.key.or_else(|| needs_key.then(unique_key));
+        attempts.tag = (key.is_none() || is_local).then(Tag::default);
         let mut produced: Produced = attempts.write(self.request, key, DOUBT).await?;
         self.client.warn_once(produced.remark.take());
         if produced.cancelled {

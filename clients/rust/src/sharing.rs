@@ -1,8 +1,9 @@
 //! Lets plain produces share requests when there are many.
 //!
 //! A node has a few slots, each for one attempt. A produce that finds a free slot goes alone. The
-//! others wait in a queue, and the next free slot sends them as one batch. That batch gets one
-//! attempt: if it certainly had no effect, each caller goes on alone, and so gets its own outcome.
+//! others wait in a queue, and the next free slot sends them as one batch. If its first attempt
+//! certainly had no effect, each caller goes on alone, and so gets its own outcome. If it is in
+//! doubt, the batch is repeated whole, without a slot.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
@@ -11,10 +12,11 @@ use hyper::Method;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::timeout;
 
-use crate::attempts::{Attempts, no_place};
+use crate::attempts::{Attempt, Attempts, no_place};
 use crate::client::Cluster;
 use crate::http::{Failure, Request};
 use crate::produce::DOUBT;
+use crate::tag::Tag;
 use crate::{Client, Error, ErrorKind, NewEvent, Produced, Result};
 
 pub(crate) const SLOTS: usize = 4;
@@ -125,7 +127,7 @@ impl Gatherer {
     }
 
     async fn run(mut self) {
-        let (index, _permits) = self.wait().await;
+        let (index, permits) = self.wait().await;
         let (mut sharers, body) = self.take();
         let count = sharers.len();
         let all_have_left = async {
@@ -136,7 +138,7 @@ impl Gatherer {
         let result = tokio::select! {
             biased;
             () = all_have_left => return,
-            result = self.send(index, body, count) => result,
+            result = self.send(index, permits, body, count) => result,
         };
         match result {
             Ok(Some((counter, first))) => self.succeed(sharers, counter, first),
@@ -183,10 +185,11 @@ impl Gatherer {
     }
 
     /// Returns the first event's counter and result; `None` if there was no effect; or the cause
-    /// of an unknown outcome.
+    /// of an unknown outcome. Only the first attempt holds the permits.
     async fn send(
         &self,
         index: usize,
+        permits: [OwnedSemaphorePermit; 2],
         body: Vec<u8>,
         count: usize,
     ) -> Result<Option<(u64, Produced)>, String> {
@@ -194,23 +197,35 @@ impl Gatherer {
         let Some(bearer) = cluster.token.cached(None) else { return Ok(None) };
         let mut request = Request::new(Method::POST, "/events");
         request.set_encoded_lines(body);
-        let mut limits = Attempts::new(&self.client).limits();
-        limits.answer = cluster.timeout;
+        let mut attempts = Attempts::new(&self.client);
+        let attempt = Attempt {
+            request: &request,
+            bearer: bearer.as_ref(),
+            limits: attempts.limits(),
+            patience: cluster.timeout,
+            reads_whole: true,
+        };
         node.expect_answer();
-        let answer = cluster.exchange(index, &request, bearer.as_ref(), limits, true).await;
-        match answer.and_then(|answer| parse(&answer.whole, count)) {
-            Ok(first) => Ok(Some(first)),
-            Err(Failure::Final(_)) => Ok(None),
-            Err(failure) => {
-                tracing::warn!(node = node.url, cause = %failure, "a node has failed");
-                cluster.leave(index);
-                if failure.is_in_doubt() {
-                    Err(format!("{}: {failure}", node.url))
-                } else {
-                    Ok(None)
-                }
+        let answer = attempts.tag.insert(Tag::default()).exchange(cluster, node, attempt).await;
+        let first = match answer.and_then(|answer| Ok(serde_json::from_slice(&answer.whole)?)) {
+            Ok(first) => first,
+            Err(Failure::Final(error)) if error.code() == Some("unsettled") => {
+                return Err(error.to_string());
             }
-        }
+            Err(Failure::Final(_)) => return Ok(None),
+            Err(failure) => {
+                cluster.leave(index); // before the next request takes the slot
+                drop(permits);
+                if !failure.is_in_doubt() {
+                    tracing::warn!(node = node.url, cause = %failure, "a node has failed");
+                    return Ok(None);
+                }
+                attempts.repeat(request, index, failure).await.map_err(|error| error.to_string())?
+            }
+        };
+        let counter = counter_of(&first, count).ok_or("the answer does not match the events")?;
+        cluster.keep_lane(attempts.tag);
+        Ok(Some((counter, first)))
     }
 
     /// The events of a batch have consecutive counters.
@@ -240,12 +255,7 @@ impl Drop for Gatherer {
     }
 }
 
-fn parse(body: &[u8], count: usize) -> Result<(u64, Produced), Failure> {
-    let first: Produced = serde_json::from_slice(body)?;
-    match first.id.get(..COUNTER_DIGITS).and_then(|digits| digits.parse().ok()) {
-        Some(counter) if first.id.len() == ID_DIGITS && first.count == count as u64 => {
-            Ok((counter, first))
-        }
-        _ => Err(Failure::Broken("the answer does not match the events".into())),
-    }
+fn counter_of(first: &Produced, count: usize) -> Option<u64> {
+    let matches = first.id.len() == ID_DIGITS && first.count == count as u64;
+    first.id.get(..COUNTER_DIGITS).filter(|_| matches)?.parse().ok()
 }

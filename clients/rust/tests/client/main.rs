@@ -5,6 +5,7 @@ mod jobs;
 mod live;
 mod log;
 mod mock;
+mod repeats;
 mod scripted;
 mod secure;
 

@@ -104,6 +104,9 @@ async fn produce(client: &Client, command: &Value) -> Outcome {
     for (key, value) in command["attributes"].as_object().into_iter().flatten() {
         produce = produce.attribute(key, text(value));
     }
+    if command["local"] == true {
+        produce = produce.local();
+    }
     let produce = produce
         .with(seconds(&command["delay"]), weir::Produce::delay)
         .with(time(&command["at"]), weir::Produce::at)
@@ -114,11 +117,12 @@ async fn produce(client: &Client, command: &Value) -> Outcome {
         None => Ok(produce.await),
     };
     let Ok(produced) = produced else { return Ok(json!({"cancelled": true})) };
-    let weir::Produced { id, number, repeated, count, timer, due, .. } = produced?;
+    let weir::Produced { id, number, repeated, nodes, count, timer, due, .. } = produced?;
     Ok(json!({
         "id": id,
         "number": number,
         "repeated": repeated,
+        "nodes": nodes,
         "count": count,
         "timer": timer,
         "due": due.map(time_text),
@@ -129,8 +133,7 @@ async fn produce_each(client: Client, events: Vec<Value>) -> Vec<Value> {
     let mut results = Vec::new();
     for event in events {
         results.push(match produce(&client, &event).await {
-            Ok(result) if result["cancelled"] == true => result,
-            Ok(result) => json!({"id": result["id"]}),
+            Ok(result) => result,
             Err(failure) => {
                 json!({"error": report(&failure)["error"], "detail": failure.to_string()})
             }
