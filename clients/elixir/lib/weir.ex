@@ -54,6 +54,7 @@ defmodule Weir do
           {:attributes, attributes()}
           | {:expect, expect()}
           | {:key | :parent, String.t()}
+          | {:local, boolean()}
           | {:ttl | :replicas, pos_integer()}
           | timer_option()
 
@@ -112,7 +113,8 @@ defmodule Weir do
       after `:timeout`. If it fails, streams with `:follow` and subscriptions wait and call it again
     * `:timeout` - about how long a call tries the nodes; 30 seconds by default
     * `:max_connections` - the most requests at a node at once; 32 by default. Other callers wait.
-      Tails, subscriptions, and requests that wait for replicas or a cursor do not count
+      Tails, subscriptions, repeats of plain produces, and requests that wait for replicas or a
+      cursor do not count
     * `:serializer` - a `Weir.Serializer` for the data of events
     * `:ssl` - options of `:ssl` for https URLs, such as `cacertfile: "ca.pem"`. By default, nodes
       are verified with the system's certificates
@@ -128,13 +130,15 @@ defmodule Weir do
   @doc """
   Stores an event.
 
-  With `:key`, `:expect` or a timer, it is sent again until a node answers, and is stored once.
-  Otherwise a lost answer is the error `:unknown_outcome`. Overlapping calls that have no options
-  but `:attributes` may share a request.
+  If the answer is lost, it is sent again, and is stored once. If the node that may have a plain
+  event stays out of reach for 10 seconds, the error is `:unknown_outcome`. Overlapping calls that
+  have no options but `:attributes` may share a request.
 
   ## Options
 
     * `:key` - an idempotency key: a later call with it gets the first result
+    * `:local` - the key needs only one node, which never stores a key that it already has. Two
+      nodes may both store it, if neither has the other's event yet. Not with `:expect` or a timer
     * `:expect` - the version that the namespace must have. The event gets the next number
     * `:attributes`, `:parent`, `:ttl` - the event's attributes, parent's id and time to live
     * `:replicas` - wait until this many nodes have the event

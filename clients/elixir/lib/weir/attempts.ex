@@ -4,17 +4,22 @@ defmodule Weir.Attempts do
 
   require Logger
 
-  alias Weir.{Cluster, Config, Error, Exchange, HTTP, SharedRequest, Token}
+  alias Weir.{Cluster, Config, Error, Exchange, HTTP, SharedRequest, Tag, Token}
 
   @first_connect_ms_max 3_000
   @retry_after_ms_max 10_000
   @pause_ms_max 1_000
+  @settle_ms 10_000
+  @repeat_ms_min 1_000
+  # After these statuses, a further repeat would be refused too.
+  @lasting_statuses [400, 401, 403, 413, 501]
   @upload_bytes_per_ms 16
   @token_failures_per_warning 10
 
   # `:doubt?` says that an attempt may have had its effect. `:denials` has the statuses with which
   # the current node has refused a token. `:timeouts` counts the timeouts in a row.
-  # `:quiet?` says that another caller logs the failure of this attempt.
+  # `:quiet?` says that another caller logs the failure of this attempt. `:next` is the node of the
+  # next repeat.
   defstruct [
     :config,
     :budget,
@@ -29,6 +34,8 @@ defmodule Weir.Attempts do
     :share,
     :replaces?,
     :quiet?,
+    :tag,
+    :next,
     count: 0,
     timeouts: 0,
     retry_after: 0,
@@ -42,7 +49,8 @@ defmodule Weir.Attempts do
 
   @doc """
   Begins attempts that end after `:timeout`. The node may hold its answer back for `:wait`
-  milliseconds on purpose. With `:once?`, a request is not repeated after a lost answer.
+  milliseconds on purpose. With `:once?`, a request is not repeated after a lost answer,
+  unless it is `:tagged?`.
   `:bytes` is the size of its body. With `:lease?`, it needs no place in the pool, and outlasts
   failures of the token function. With `:replaces?`, an abandoned request has the same name.
   `:share` is a function that returns the event for a shared request, or `nil`.
@@ -65,6 +73,7 @@ defmodule Weir.Attempts do
       once?: opts[:once?] == true,
       streams?: opts[:streams?] == true,
       replaces?: opts[:replaces?] == true,
+      tag: if(opts[:tagged?], do: %Tag{}),
       share: opts[:share]
     })
   end
@@ -108,21 +117,44 @@ defmodule Weir.Attempts do
   end
 
   defp exchange(%{config: config} = attempts, request, token) do
-    case Exchange.run(config, token, request, limits(attempts, request)) do
-      {_node, {:ok, _status, _answer} = success} ->
-        {success, attempts}
-
-      {_node, {:error, error}} ->
-        after_error(%{attempts | share: nil}, request, token, error)
-
-      {node, failure} ->
-        after_failure(attempts, request, node, failure)
+    case Cluster.checkout(config.name, kind(attempts, request), attempts.deadline) do
+      {:ok, given} ->
+        {outcome, attempts} = attempt(attempts, given, request, token)
+        continue(attempts, request, token, given.node, outcome)
 
       :crowded ->
         share(attempts, request, token, attempts.share.())
 
       :full ->
         full(attempts, "all #{config.max_connections} connections were busy")
+    end
+  end
+
+  @doc "Makes one attempt with a checkout."
+  @spec attempt(t(), map(), HTTP.request(), Token.t()) :: {Exchange.outcome() | :again, t()}
+  def attempt(%{tag: nil} = attempts, given, request, token) do
+    limits = limits(attempts)
+    limits = if attempts.once?, do: %{limits | silence: limits.patience}, else: limits
+    {outcome, _answer} = Exchange.run_at(given, attempts.config, token, request, limits)
+    {outcome, attempts}
+  end
+
+  def attempt(%{config: config, deadline: deadline} = attempts, given, request, token) do
+    {outcome, tag} = Tag.run_at(attempts.tag, given, config, token, request, limits(attempts))
+    deadline = if Tag.repeat?(tag), do: min(deadline, now() + @settle_ms), else: deadline
+    {outcome, %{attempts | tag: tag, deadline: deadline}}
+  end
+
+  @doc "Goes on after an attempt at this node, and returns like `run/3`."
+  @spec continue(t(), HTTP.request(), Token.t(), URI.t(), Exchange.outcome() | :again) ::
+          {Exchange.outcome(), t()}
+  def continue(attempts, request, token, node, outcome) do
+    case outcome do
+      {:ok, _status, _answer} -> {outcome, attempts}
+      :again -> exchange(attempts, request, token)
+      {:error, %Error{reason: :unknown_outcome}} -> {outcome, %{attempts | doubt?: true}}
+      {:error, error} -> after_error(%{attempts | share: nil}, request, token, node, error)
+      failure -> after_failure(attempts, request, node, failure)
     end
   end
 
@@ -133,6 +165,12 @@ defmodule Weir.Attempts do
     case Cluster.share(config.name, Map.put(event, :token, token), attempts.deadline) do
       {_node, {:ok, status, first}, index} ->
         {{:ok, status, SharedRequest.answer(first, index)}, attempts}
+
+      {_node, {:unknown, error}, _index} ->
+        {{:error, error}, %{attempts | doubt?: true}}
+
+      {_node, :again, _index} ->
+        run(attempts, request)
 
       # Nothing is stored, perhaps because of another caller's event.
       {_node, {:error, _error}, _index} ->
@@ -149,17 +187,21 @@ defmodule Weir.Attempts do
   defp full(attempts, cause),
     do: {unavailable(attempts.failures, [cause <> ": see :max_connections"]), attempts}
 
-  @doc "Returns the options of `Weir.Exchange` for the next attempt."
-  @spec limits(t(), HTTP.request()) :: map()
-  def limits(%{config: config, silence: silence} = attempts, request) do
-    kind =
-      cond do
-        attempts.wait > 0 or attempts.budget == :infinity or request.query[:wait_for] -> :held
-        attempts.lease? -> :lease
-        attempts.streams? -> :streamed
-        attempts.share -> :slot
-        true -> :pooled
-      end
+  defp kind(attempts, request) do
+    cond do
+      # A repeat in the pool would hold up other calls.
+      Tag.repeat?(attempts.tag) -> {:repeat, attempts.next}
+      attempts.wait > 0 or attempts.budget == :infinity or request.query[:wait_for] -> :held
+      attempts.lease? -> :lease
+      attempts.streams? -> :streamed
+      attempts.share -> :slot
+      true -> :pooled
+    end
+  end
+
+  defp limits(%{config: config, silence: silence} = attempts) do
+    most = if Tag.repeat?(attempts.tag), do: max(left(attempts), @repeat_ms_min), else: silence
+    silence = min(silence, most)
 
     # Only in the first round may another node be the faster choice. `:ssl` has one time limit for
     # connecting and for its handshake.
@@ -167,12 +209,12 @@ defmodule Weir.Attempts do
     plain = if hurry?, do: min(silence, @first_connect_ms_max), else: silence
 
     %{
-      kind: kind,
-      deadline: attempts.deadline,
       connect: %{"http" => plain, "https" => silence},
+      silence: silence + attempts.wait + attempts.upload_ms,
       # Without a second attempt, there is nothing to save time for.
-      silence:
-        if(attempts.once?, do: attempts.budget, else: silence + attempts.wait + attempts.upload_ms),
+      patience: attempts.budget,
+      # A slow node gets the time that the repeats do not need.
+      spare: add(left(attempts), -@settle_ms),
       streams?: attempts.streams?
     }
   end
@@ -193,21 +235,25 @@ defmodule Weir.Attempts do
 
   # A token that expires during a request gets 403, and only the repeat gets 401. Repeats do not
   # wait for events, or the fresh token could expire too and pass for a refused one.
-  defp after_error(attempts, request, token, %Error{status: status} = error) do
-    may_have_expired? = status == 401 or (status == 403 and not attempts.once?)
+  defp after_error(attempts, request, token, node, %Error{status: status} = error) do
+    may_have_expired? = status == 401 or (status == 403 and repeatable?(attempts))
 
-    if attempts.config.renews? and may_have_expired? and status not in attempts.denials do
-      request = %{request | query: Keyword.delete(request.query, :wait)}
+    cond do
+      attempts.config.renews? and may_have_expired? and status not in attempts.denials ->
+        request = %{request | query: Keyword.delete(request.query, :wait)}
+        attempts = %{attempts | denials: [status | attempts.denials]}
+        run(attempts, request, if(status == 401, do: token))
 
-      run(
-        %{attempts | denials: [status | attempts.denials]},
-        request,
-        if(status == 401, do: token)
-      )
-    else
-      {{:error, error}, attempts}
+      # The refusal of a repeat says nothing about the earlier attempts.
+      Tag.repeat?(attempts.tag) and status not in @lasting_statuses ->
+        after_failure(attempts, request, node, {:refused, error.message})
+
+      true ->
+        {{:error, error}, attempts}
     end
   end
+
+  defp repeatable?(attempts), do: not attempts.once? or Tag.repeat?(attempts.tag)
 
   # The abandoned request has another connection, so the node may read it last. The node then
   # takes it for the repeat, and refuses this request.
@@ -236,17 +282,22 @@ defmodule Weir.Attempts do
     if attempts.failures[node] != failure and !attempts.quiet?,
       do: Logger.warning("weir: #{node} has failed: #{describe(cause)}")
 
-    Cluster.leave(config.name, node)
+    # Repeats take their own turns, or they would lead other calls back to the failed node.
+    if !attempts.next, do: Cluster.leave(config.name, node)
     failures = Map.put(attempts.failures, node, failure)
     hopeless? = Enum.all?(config.nodes, &match?({:hopeless, _}, failures[&1]))
 
-    if left(attempts) <= 0 or hopeless? or (attempts.once? and attempts.doubt?) do
+    if left(attempts) <= 0 or hopeless? or (attempts.doubt? and not repeatable?(attempts)) do
       unavailable(failures, [])
     else
       attempts = %{attempts | count: attempts.count + 1, failures: failures, denials: []}
-      {:ok, attempts |> count_timeout(cause) |> pause()}
+      next = if Tag.repeat?(attempts.tag), do: node_after(config.nodes, node)
+      {:ok, %{attempts | next: next} |> count_timeout(cause) |> pause()}
     end
   end
+
+  defp node_after(nodes, node),
+    do: Enum.at(nodes, Enum.find_index(nodes, &(&1 == node)) + 1, hd(nodes))
 
   defp unavailable(failures, others) do
     causes = for {node, {_, why}} <- failures, do: "#{node}: #{describe(why)}"

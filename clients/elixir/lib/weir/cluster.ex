@@ -1,7 +1,8 @@
 defmodule Weir.Cluster do
   @moduledoc false
   # The state that a client's callers share: the current node and its silence, the pool, idle
-  # connections, the cluster's uuid, the last id written, and the retry delays of subscriptions.
+  # connections, the cluster's uuid, the last id written, the retry delays of subscriptions, and
+  # the targets and idle lanes of `Weir.Tag`.
   # Requests run in the callers or in the senders of `Weir.Sharing`, so this process never waits for
   # a node.
 
@@ -9,14 +10,16 @@ defmodule Weir.Cluster do
 
   require Logger
 
-  alias Weir.{Config, HTTP, Pool, SharedRequest, Sharing}
+  alias Weir.{Config, HTTP, Pool, SharedRequest, Sharing, Tag}
 
   @waiters_check_ms 100
   # Well below the time after which a node closes an idle connection.
   @idle_ms_max 30_000
+  # A process that is restored from a snapshot must not share a lane with its other copies.
+  @lane_idle_ms_max 10_000
   @warnings_max 1_000
 
-  @type kind :: :pooled | :streamed | :slot | :shared | :lease | :held
+  @type kind :: :pooled | :streamed | :slot | :shared | :lease | :held | {:repeat, URI.t()}
 
   @spec start_link(Config.t()) :: GenServer.on_start()
   def start_link(config), do: GenServer.start_link(__MODULE__, config, name: config.name)
@@ -32,12 +35,13 @@ defmodule Weir.Cluster do
   defp table(client), do: :erlang.binary_to_atom(Atom.to_string(client) <> ".Weir.Cluster")
 
   @doc """
-  Returns the current node, the uuid and the last id if known, and any idle connection.
+  Returns the current node, its target, the uuid and the last id if known, and any connection.
 
   A `:pooled` or `:streamed` request first waits for a place, which `checkin/3` releases. So does a
   `:shared` request, which also gets its `:events`. A plain produce asks for a `:slot`, and gets a
   place at once, or `:crowded`. The other kinds need no place.
   The answer to a `:held` request is late on purpose, so it does not show that a node is silent.
+  A `:repeat` chooses its node, and gets no connection.
   """
   @spec checkout(Weir.client(), kind(), integer() | :infinity) :: {:ok, map()} | :full | :crowded
   def checkout(client, kind, deadline),
@@ -45,7 +49,7 @@ defmodule Weir.Cluster do
 
   @doc "Returns the node and the outcome of a shared request, and the event's index in it."
   @spec share(Weir.client(), SharedRequest.event(), integer()) ::
-          {URI.t(), Weir.Exchange.outcome(), non_neg_integer()} | :full
+          {URI.t(), SharedRequest.outcome(), non_neg_integer()} | :full
   def share(client, event, deadline),
     do: GenServer.call(client, {:share, event, deadline}, :infinity)
 
@@ -80,6 +84,19 @@ defmodule Weir.Cluster do
   @spec change_node(Weir.client(), URI.t()) :: :ok
   def change_node(client, node), do: GenServer.call(client, {:change_node, node}, :infinity)
 
+  @doc "Does nothing if another caller has learned more about the address."
+  @spec change_target(Weir.client(), URI.t(), Tag.target(), Tag.target()) :: :ok
+  def change_target(client, node, known, new),
+    do: GenServer.cast(client, {:change_target, node, known, new})
+
+  @doc "The idle lanes are a stack, so that a client uses few entries of a node's table."
+  @spec take_lane(Weir.client()) :: Tag.lane() | nil
+  def take_lane(client), do: GenServer.call(client, :take_lane, :infinity)
+
+  @spec keep_lane(Weir.client(), Tag.lane()) :: :ok
+  def keep_lane(client, lane),
+    do: GenServer.cast(client, {:keep_lane, lane, System.os_time(:millisecond)})
+
   @spec uuid(Weir.client()) :: String.t() | nil
   def uuid(client), do: GenServer.call(client, :uuid, :infinity)
 
@@ -102,6 +119,8 @@ defmodule Weir.Cluster do
        last_id: nil,
        idle: [],
        lent: %{},
+       targets: %{},
+       lanes: [],
        sharing: %Sharing{},
        pool: %Pool{size: config.max_connections},
        checking?: false,
@@ -116,6 +135,9 @@ defmodule Weir.Cluster do
 
   def handle_call({:checkout, kind, _deadline}, from, state) when kind in [:lease, :held],
     do: {:noreply, state |> leave_if_silent() |> hand_out(from, kind, nil)}
+
+  def handle_call({:checkout, {:repeat, node}, _deadline}, _from, state),
+    do: {:reply, {:ok, given(state, node)}, state}
 
   def handle_call({:checkout, kind, deadline}, from, state) do
     if kind == :slot and crowded?(state),
@@ -134,6 +156,18 @@ defmodule Weir.Cluster do
   def handle_call({:change_node, node}, _from, state) do
     {before, rest} = Enum.split_while(state.nodes, &(&1 != node))
     {:reply, :ok, state |> change_to(rest ++ before) |> admit()}
+  end
+
+  def handle_call(:take_lane, _from, state) do
+    now = System.os_time(:millisecond)
+
+    case state.lanes do
+      [{lane, since} | others] when abs(now - since) < @lane_idle_ms_max ->
+        {:reply, lane, %{state | lanes: others}}
+
+      _none_or_stale ->
+        {:reply, nil, %{state | lanes: []}}
+    end
   end
 
   def handle_call(:uuid, _from, state), do: {:reply, state.uuid, state}
@@ -161,6 +195,12 @@ defmodule Weir.Cluster do
     do: {:noreply, state |> change_to(others ++ [node]) |> admit()}
 
   def handle_cast({:leave, _other_node}, state), do: {:noreply, state}
+
+  def handle_cast({:change_target, node, known, new}, state),
+    do: {:noreply, update_in(state.targets[node], &if(&1 == known, do: new, else: &1))}
+
+  def handle_cast({:keep_lane, lane, since}, state),
+    do: {:noreply, %{state | lanes: [{lane, since} | state.lanes]}}
 
   def handle_cast({:warn, text}, %{warned: warned} = state) do
     if text not in warned, do: Logger.warning("weir: " <> text)
@@ -230,7 +270,7 @@ defmodule Weir.Cluster do
     {events, sharing} =
       if kind == :shared, do: Sharing.take(state.sharing, node), else: {nil, state.sharing}
 
-    given = %{node: node, uuid: state.uuid, last_id: state.last_id, place: place, events: events}
+    given = %{given(state, node) | place: place, events: events}
 
     # The caller of a slot has not waited. To ask whether it is alive would wake it needlessly.
     if events == [] or (kind != :slot and not Process.alive?(caller)) do
@@ -238,11 +278,16 @@ defmodule Weir.Cluster do
       %{state | sharing: sharing}
     else
       {conn, idle} = take_idle(state.idle, caller, kind)
-      GenServer.reply(from, {:ok, Map.put(given, :idle, conn)})
+      GenServer.reply(from, {:ok, %{given | idle: conn}})
       lent = if conn && conn.lent?, do: Map.put(state.lent, place, conn), else: state.lent
       since = state.silent_since || if(kind != :held, do: now())
       %{state | idle: idle, lent: lent, sharing: sharing, silent_since: since}
     end
+  end
+
+  defp given(state, node) do
+    known = %{node: node, target: state.targets[node], uuid: state.uuid, last_id: state.last_id}
+    Map.merge(known, %{place: nil, events: nil, idle: nil})
   end
 
   # Callers that are killed early never see a timeout, so the silence counts across calls.

@@ -1,15 +1,16 @@
 defmodule Weir.Exchange do
   @moduledoc false
-  # One request at the current node, provided that the node belongs to the client's cluster.
+  # One request at one node, provided that the node belongs to the client's cluster.
   #
   # A node names its cluster in each answer, and refuses a request that names another.
   #
-  # Each write also names the client's last id there, so that any node keeps their order.
+  # Each write also names the client's last id there, so that any node keeps their order. A read of
+  # events or timers names it too, so that any node first waits for the client's writes.
 
   alias Weir.{Cluster, Codec, Config, Error, HTTP, Token}
 
   # After these errors nothing is stored, and another node or a later attempt may succeed.
-  @refusals for type <- ~w(no_leader shutting_down not_member disk_full slow),
+  @refusals for type <- ~w(no_leader shutting_down not_member disk_full slow out_of_reach),
                 do: "urn:weir:" <> type
   @bad_certificate ~w(bad_certificate certificate_expired handshake_failure unknown_ca)a
 
@@ -25,18 +26,12 @@ defmodule Weir.Exchange do
           | {:throttled, non_neg_integer()}
 
   @doc """
-  `opts` has the `:kind` and `:deadline` for the pool, and the limits `:connect` and `:silence`.
-  With `:streams?`, success has the connection instead of the JSON, and the caller reads on.
-  """
-  @spec run(Config.t(), Token.t(), HTTP.request(), map()) ::
-          {URI.t(), outcome()} | :full | :crowded
-  def run(config, token, request, opts) do
-    with {:ok, given} <- Cluster.checkout(config.name, opts.kind, opts.deadline),
-         do: {given.node, run_at(given, config, token, request, opts)}
-  end
+  Uses and returns a checkout. `opts` has the limits `:connect` and `:silence`. With `:streams?`,
+  success has the connection instead of the JSON, and the caller reads on.
 
-  @doc "Like `run/4`, after the checkout."
-  @spec run_at(map(), Config.t(), Token.t(), HTTP.request(), map()) :: outcome()
+  The second result has the `:status` of a whole answer, and the uuid of its `:node` or `nil`.
+  """
+  @spec run_at(map(), Config.t(), Token.t(), HTTP.request(), map()) :: {outcome(), map()}
   def run_at(given, config, token, request, opts) do
     call = opts |> Map.merge(given) |> Map.merge(%{config: config, token: token})
     on_connection(call, call.idle, request)
@@ -47,11 +42,11 @@ defmodule Weir.Exchange do
   else
     {:answered, conn, body} ->
       Cluster.checkin(config.name, conn, given.place)
-      outcome(conn, Codec.decode(body))
+      {outcome(conn, Codec.decode(body)), %{status: conn.status, node: conn.headers["weir-node"]}}
 
     outcome ->
       Cluster.checkin(config.name, nil, given.place)
-      outcome
+      {outcome, %{}}
   end
 
   defp on_connection(call, nil, request) do
@@ -85,13 +80,14 @@ defmodule Weir.Exchange do
   end
 
   defp perform(call, conn, request) do
-    last_id = if request.method == "POST", do: call.last_id
+    last_id = if follows_writes?(request), do: call.last_id
     own = [{"If-Weir-Cluster", call.uuid}, {"Weir-Last-Id", last_id}, Token.header(call.token)]
     headers = own ++ request.headers
     heard = fn -> Cluster.heard(call.config.name, call.node) end
 
     with {:ok, conn} <- HTTP.start(conn, %{request | headers: headers}, call.silence, heard),
-         checked = check_head(call, conn.status, conn.headers["weir-cluster"]),
+         found = if(request.path != "/livez", do: conn.headers["weir-cluster"]),
+         checked = check_head(call, conn.status, found),
          newest = if(checked == :ok, do: conn.headers["weir-last-id"]),
          :ok <- Cluster.heard(call.config.name, call.node, newest),
          :ok <- checked,
@@ -107,6 +103,11 @@ defmodule Weir.Exchange do
     end
   end
 
+  defp follows_writes?(%{method: "GET", path: path}),
+    do: String.starts_with?(path, ["/events", "/timers"])
+
+  defp follows_writes?(request), do: request.method == "POST"
+
   defp read_body(%{streams?: true}, %{status: 200} = conn), do: {:streaming, conn}
 
   defp read_body(_call, %{status: 429} = conn) do
@@ -118,7 +119,8 @@ defmodule Weir.Exchange do
 
   defp read_body(call, conn), do: HTTP.read_all(conn, call.silence)
 
-  # A node that refuses the token may be foreign, so its cluster is not adopted.
+  # A node that refuses the token may be foreign, so its cluster is not adopted. /livez checks
+  # no token.
   defp check_head(_call, status, found) when found in [nil, "none"] or status in [401, 403, 421],
     do: :ok
 
@@ -140,6 +142,7 @@ defmodule Weir.Exchange do
     cond do
       problem["type"] == "urn:weir:wrong_cluster" -> {:hopeless, error.message}
       problem["type"] == "urn:weir:busy" -> {:busy, error.message}
+      problem["type"] == "urn:weir:unsettled" -> {:error, %{error | reason: :unknown_outcome}}
       problem["type"] in @refusals -> {:refused, error.message}
       status < 500 or status == 501 -> {:error, error}
       true -> {:lost, error.message}

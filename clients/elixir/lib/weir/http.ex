@@ -13,7 +13,7 @@ defmodule Weir.HTTP do
   # `:erlang.decode_packet/3` capitalises each name, and makes atoms of the standard ones.
   @needed_headers Map.new(
                     ~w(Connection Content-Length Retry-After Transfer-Encoding)a ++
-                      ~w(Weir-Cluster Weir-Last-Id Weir-Warning),
+                      ~w(Weir-Cluster Weir-Last-Id Weir-Node Weir-Warning),
                     &{&1, String.downcase("#{&1}")}
                   )
 

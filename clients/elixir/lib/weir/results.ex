@@ -1,13 +1,14 @@
 defmodule Weir.Produced do
   @moduledoc """
   The result of a produce. `:id` and `:number` are those of its first event. If it is `:repeated`,
-  an earlier attempt or call with the same key has stored the events.
+  an earlier attempt or call with the same key has stored the events. `:nodes` is the number of
+  nodes that had plain events on disk at the answer, if the node tells that.
 
   With `:delay` or `:at`, `:timer` is the id of the first timer. A repeat has no `:due`.
   It is `:cancelled` if its key belongs to a timer that was cancelled, so no event will appear.
   """
 
-  defstruct [:id, :cursor, :count, :number, :repeated, :timer, :due, cancelled: false]
+  defstruct [:id, :cursor, :count, :number, :repeated, :nodes, :timer, :due, cancelled: false]
 
   @type t :: %__MODULE__{
           id: String.t(),
@@ -15,6 +16,7 @@ defmodule Weir.Produced do
           count: pos_integer(),
           number: pos_integer() | nil,
           repeated: boolean(),
+          nodes: pos_integer() | nil,
           timer: String.t() | nil,
           due: DateTime.t() | nil,
           cancelled: boolean()

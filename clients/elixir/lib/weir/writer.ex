@@ -1,6 +1,6 @@
 defmodule Weir.Writer do
   @moduledoc false
-  # Stores events and transactions. Only a key lets a write be sent twice.
+  # Stores events and transactions. Only a key or a tag lets a write be sent twice.
 
   alias Weir.{Attempts, Cluster, Codec, Committed, Config, Error, HTTP, NewEvent}
   alias Weir.{Produced, Serializer}
@@ -11,7 +11,8 @@ defmodule Weir.Writer do
 
   @spec produce(Config.t(), binary(), [Weir.event()], keyword()) :: Weir.result(Produced.t())
   def produce(config, namespace, events, opts) do
-    opts = Keyword.validate!(opts, ~w(attributes parent expect key ttl replicas delay at)a)
+    opts = Keyword.validate!(opts, ~w(attributes parent expect key local ttl replicas delay at)a)
+    if opts[:local] && !opts[:key], do: raise(ArgumentError, ":local needs a :key")
     schedule = Codec.schedule(opts)
     # Without a key, a second attempt would conflict with the first, or set a second timer.
     key = opts[:key] || if(opts[:expect] || schedule != [], do: Codec.random_key())
@@ -22,7 +23,7 @@ defmodule Weir.Writer do
       ttl: Codec.duration(opts[:ttl])
     ]
 
-    query = query ++ schedule ++ Keyword.take(opts, [:parent, :expect, :replicas])
+    query = query ++ schedule ++ Keyword.take(opts, [:parent, :expect, :replicas, :local])
     events = Enum.map(events, &Serializer.prepare(&1, config.serializer, opts[:attributes]))
     request = produce_request(query, events, opts[:attributes], key)
     wait = opts[:replicas] && @replicas_wait_ms
@@ -31,7 +32,9 @@ defmodule Weir.Writer do
       if plain?(events, opts) and byte_size(request.body) <= @shared_bytes_max,
         do: fn -> shared_event(namespace, hd(events), opts[:attributes]) end
 
-    with {:ok, status, answer} <- write(config, request, key, wait: wait, share: share) do
+    how = [wait: wait, share: share, tagged?: key == nil or opts[:local] == true]
+
+    with {:ok, status, answer} <- write(config, request, key, how) do
       if answer["mixed"], do: warn_if_mixed(config, answer, inspect(namespace))
       warn_if_cancelled(config, answer)
 
@@ -149,7 +152,7 @@ defmodule Weir.Writer do
   end
 
   defp write(config, request, key, opts) do
-    opts = [once?: key == nil, bytes: IO.iodata_length(request.body)] ++ opts
+    opts = [once?: key == nil or opts[:tagged?], bytes: IO.iodata_length(request.body)] ++ opts
 
     case config |> Attempts.new(opts) |> Attempts.run(request) do
       # The version is already too high for an earlier attempt that is still on its way.
@@ -198,6 +201,7 @@ defmodule Weir.Writer do
       count: answer["count"] || 1,
       number: answer["number"],
       repeated: answer["repeated"] == true,
+      nodes: answer["nodes"],
       timer: answer["timer"],
       due: Codec.parse_time(answer["due"]),
       cancelled: answer["cancelled"] == true

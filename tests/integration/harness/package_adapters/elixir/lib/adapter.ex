@@ -104,12 +104,13 @@ defmodule Adapter do
 
   defp run("produce", args) do
     data = args[:data] || unhex(args.hex)
-    Weir.produce(@client, args.namespace, data, opts(args, ~w(key expect attributes delay at)a))
+    opts = opts(args, ~w(key local expect attributes delay at)a)
+    Weir.produce(@client, args.namespace, data, opts)
   end
 
   defp run("produce_batch", args) do
     events = args[:data] || Enum.map(args.hex, &unhex/1)
-    Weir.produce_batch(@client, args.namespace, events, opts(args, [:key, :expect, :delay]))
+    Weir.produce_batch(@client, args.namespace, events, opts(args, ~w(key local expect delay)a))
   end
 
   defp run("consume", args) do
@@ -176,7 +177,7 @@ defmodule Adapter do
 
   defp produce_one(event) do
     case run("produce", arguments(event)) do
-      {:ok, result} -> Map.take(result, [:id, :cancelled])
+      {:ok, result} -> Map.take(result, [:id, :repeated, :nodes, :cancelled])
       {:error, error} -> failure(error)
     end
   end
