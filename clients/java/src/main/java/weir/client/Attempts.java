@@ -224,7 +224,7 @@ final class Attempts {
     int nodes = cluster.nodes.size();
     long left = deadline - Cluster.nowMillis();
     boolean hopeless = failures.values().stream().filter(Attempts::isPermanent).count() == nodes;
-    if (left <= 0 || hopeless || (inDoubt && !mayRepeat())) {
+    if (left <= 0 || hopeless || (inDoubt && !repeatable && !isRepeat())) {
       throw unavailable(null, error);
     }
     timeoutsInARow = error instanceof SocketTimeoutException ? timeoutsInARow + 1 : 0;
@@ -252,10 +252,6 @@ final class Attempts {
 
   private boolean isRepeat() {
     return tag != null && tag.isRepeat();
-  }
-
-  private boolean mayRepeat() {
-    return repeatable || isRepeat();
   }
 
   /** The refusal of a repeat says nothing about the earlier attempts. */
@@ -336,7 +332,8 @@ final class Attempts {
         failure = e;
       } catch (WeirException e) {
         // A token that expires during a request gets 403, and only the repeat gets 401.
-        if (e.status() != lastDenial && (e.status() == 401 || (e.status() == 403 && mayRepeat()))) {
+        boolean rechecks = repeatable || (isRepeat() && !cluster.tokens.isConstant);
+        if (e.status() != lastDenial && (e.status() == 401 || (e.status() == 403 && rechecks))) {
           lastDenial = e.status();
           continue;
         }

@@ -34,7 +34,7 @@ final class Tokens {
   }
 
   private final Supplier<String> supplier;
-  private final boolean isConstant;
+  final boolean isConstant;
   private final long timeoutMillis;
   private final AtomicReference<Token> current = new AtomicReference<>();
   private Run running;
