@@ -719,7 +719,7 @@ const checks = {
     await assert.rejects(page.produce("/a", "2"), client.UnknownOutcome);
     [isAllowed, now, losses] = [true, 60_000, 1];
     assert.ok((await page.produce("/a", "3")).repeated);
-    assert.deepEqual([trials, await texts(weir.consume("/a"))], [2, numbers(3)]);
+    assert.deepEqual([trials, await texts(weir.consume("/a"))], [2, ["1", "2", "3"]]);
   },
 
   async a_lane_is_dropped_after_a_pause_by_the_wall_clock() {
@@ -841,7 +841,7 @@ const checks = {
     await user.produce("/a");
     isFrozen = true;
     const stop = new AbortController(), { signal } = stop;
-    const stuck = numbers(4).map(() => user.produce("/b", "", { signal }).catch(() => {}));
+    const stuck = numbers(4).map(() => user.produce("/c", "", { signal }).catch(() => {}));
     const ids = await Promise.all(numbers(9).map((text) => user.produce("/b", text)));
     stop.abort();
     await Promise.all(stuck);

@@ -192,6 +192,7 @@ def keeps_its_order_behind_a_proxy_that_alternates_between_parted_nodes(folder, 
         proxy = types.SimpleNamespace(port=free_port())
         start_nginx(folder, location, proxy.port, f"upstream nodes {{ {servers} }}")
         client = Client(package, proxy)
+        client.ask("produce", namespace="/start", data="x")  # two 421s make this a whole turn
         keyed = ("produce", {"namespace": "/order/key", "data": "3", "key": "k"})
         rounds = [  # the answer to a repeat must not lower the last id
             ("1", ("produce", {"namespace": "/order/plain", "data": "2"}), keyed),

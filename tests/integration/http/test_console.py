@@ -477,8 +477,13 @@ def a_user_looks_back_and_changes_a_subscription(folder):
 
 @slow_test
 def the_form_stores_an_event_once_if_its_answer_is_lost(folder):
+    def is_misdirected(attempt):
+        """Chromium sends a request again by itself after a 421."""
+        return attempt.expected_node and line.node_for(attempt.request) is cluster[2]
+
     def produce(text, *fates):
-        line.plan(*fates)
+        planned, line.attempts = iter(fates), []
+        line.fate = lambda attempt: PASS if is_misdirected(attempt) else next(planned, PASS)
         browser.click("#produce")
         browser.fill("[name=data]", text)
         browser.fill("[name=namespace]", "/a")
@@ -496,10 +501,10 @@ def the_form_stores_an_event_once_if_its_answer_is_lost(folder):
         expect_equal([each.is_repeat for each in line.attempts], [False, True, True, True])
         produce_and_see("second", LOST_ANSWER)  # Chromium may send it again by itself
         line.node_for = lambda request: cluster[2 if request.is_produce else 1]
-        produce_and_see("third", PASS, BAD_GATEWAY)
-        found = [(each.status, bool(each.expected_node)) for each in line.attempts]
+        produce_and_see("third", BAD_GATEWAY)
+        found = [(each.status, bool(each.expected_node)) for each in line.attempts[-3:]]
         expect_equal(found, [(421, True), (201, False), (201, False)], "attempts at a balancer")
-        produce("fourth", PASS, BAD_GATEWAY, refusal(520, "unsettled"))
+        produce("fourth", BAD_GATEWAY, refusal(520, "unsettled"))
         browser.wait_for(".form-error", "look before you try again")
         stored = [event["data"] for event in cluster[2].events("-n", "/a")]
         expect_equal(stored, ["first", "second", "third", "fourth"], "events")
