@@ -354,6 +354,7 @@ export class Nodes {
   changeTo(url) {
     this.#silentSince.clear();
     this.current = this.urls.indexOf(url);
+    this.hasAnswered = false;
   }
 
   /** @param {Call} call */

@@ -722,6 +722,16 @@ const checks = {
     assert.deepEqual([trials, await texts(weir.consume("/a"))], [2, ["1", "2", "3"]]);
   },
 
+  async a_produce_is_repeated_at_the_node_to_which_a_reader_has_moved() {
+    let losses = 0;
+    const better = await proxy((line) => (line.startsWith("POST") && !losses++ ? 0 : Infinity));
+    const nodes = new Nodes([url, better], {});
+    const call = { method: "POST", body: "x", stores: true, hasTag: true };
+    await nodes.call("/events/a", call);
+    nodes.changeTo(better);
+    assert.ok((await nodes.call("/events/a", call)).json.repeated);
+  },
+
   async a_lane_is_dropped_after_a_pause_by_the_wall_clock() {
     const lanes = [], realFetch = fetch;
     globalThis.fetch = (target, init) => {
