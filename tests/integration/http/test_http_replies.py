@@ -74,6 +74,22 @@ def no_reply_is_504_and_a_repeat_finds_a_late_one(folder):
 
 
 @test
+def a_repeat_with_a_tag_gets_the_reply_to_the_original(folder):
+    server = Server(folder)
+
+    def tag(attempt):
+        return {"Weir-Tag": f"{'7' * 32}.1.{attempt}"}
+
+    gone, request = send(server, "/events/in?reply&timeout=1m", b"a", tag(1))
+    gone.close()
+    problem = post(server, "/events/in?reply&timeout=100ms&repeat=5", b"a", tag(2), 504).json()
+    expect_equal(problem["id"], request)
+    server.produce("/in/reply", "late", options=("-P", request))
+    expect_equal(post(server, "/events/in?reply&repeat=5", b"a", tag(3), 200).body, b"late")
+    expect_equal([event["id"] for event in server.events("-n", "/in")], [request])
+
+
+@test
 def a_stopping_node_says_that_the_request_is_stored(folder):
     server = Server(folder)
     gone, _ = send(server, "/events/in?reply&timeout=1h", b"a")
