@@ -4,6 +4,7 @@
 //! attempt. A repeat also names the nodes that may have the produce, and its receiver asks them.
 
 use std::collections::BTreeSet;
+use std::process;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -28,6 +29,8 @@ pub(crate) struct Lane {
     name: String,
     attempts: u64,
     idle_since: SystemTime,
+    /// A child of a fork must not use the lanes of its parent.
+    process: u32,
 }
 
 /// Describes who answers at an address.
@@ -189,13 +192,15 @@ impl Tag {
 impl Cluster {
     /// The idle lanes are a stack, so that a client uses few entries of a node's table.
     fn take_lane(&self) -> Lane {
+        let process = process::id();
         let mut idle = self.lanes.lock().unwrap();
         let is_fresh = |lane: &Lane| {
-            lane.idle_since.elapsed().is_ok_and(|elapsed| elapsed < LANE_IDLE_TIME_MAX)
+            lane.process == process
+                && lane.idle_since.elapsed().is_ok_and(|elapsed| elapsed < LANE_IDLE_TIME_MAX)
         };
         idle.pop().filter(is_fresh).unwrap_or_else(|| {
             idle.clear();
-            Lane { name: unique_key(), attempts: 0, idle_since: SystemTime::now() }
+            Lane { name: unique_key(), attempts: 0, idle_since: SystemTime::now(), process }
         })
     }
 
