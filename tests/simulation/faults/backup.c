@@ -53,13 +53,12 @@ static void take_strand(struct machine *machine, uint16_t actor, struct backup_l
 
 void backup_take(struct machine *machine, struct backup *backup_out)
 {
-    struct backup_list list = {.format = FORMAT_NEWEST,
+    struct backup_list list = {.format = identity_format(&machine->identity),
                                .cluster = machine->identity.cluster,
                                .cluster_name = "simulated",
                                .node = machine->identity.node};
     struct buffer chunks = {0};
-    *backup_out =
-        (struct backup){.format = machine->identity.format, .held_count = machine->held_capacity};
+    *backup_out = (struct backup){.held_count = machine->held_capacity};
     backup_out->held = memory_new(machine->held_capacity + 1, sizeof *backup_out->held);
     for (uint32_t actor = 1; actor < machine->held_capacity; actor++) {
         take_strand(machine, (uint16_t)actor, &list, &chunks);
@@ -133,7 +132,6 @@ void backup_restore(const struct backup *backup, struct machine *machine, bool j
                         reason.text);
     }
     machine->identity = backup_intake_identity(&intake, joins);
-    machine->identity.format = backup->format;
     machine->home = machine->identity.cluster;
     machine->identity.cluster = (struct uuid){{0}};
     machine->is_to_found = !joins;

@@ -5,7 +5,6 @@
 #include "tests/simulation/harness/machine.h"
 
 struct backup {
-    uint32_t format;      // may be FORMAT_NEXT before a list can name that (upgrade.h)
     struct buffer stream; // as `weir restore` sends it
     uint32_t *held;       // by actor: how many chunks of its strand
     uint32_t held_count;

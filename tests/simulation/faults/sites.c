@@ -46,7 +46,7 @@ struct restart {
     int64_t back_ms; // from then on the member counts as present
 };
 
-struct gap {
+struct long_gap {
     int64_t ms;
     int64_t bound_ms;
     int64_t ended_ms;
@@ -72,7 +72,7 @@ struct course {
     int64_t outsider_cut_ms;     // the last time at which a far member was cut off or absent
     int64_t job_lost_ms;         // the last time at which a cut kept a relayed job's event away
     uint64_t skipped[SEATS_MAX]; // causes, in this life of the machine
-    struct gap worst[SEATS_MAX][PROBES_MEASURED]; // by their share of the bound
+    struct long_gap worst[SEATS_MAX][PROBES_MEASURED]; // by their share of the bound
     unsigned skipping;                            // seats that gave a cause up without an excuse
 };
 
@@ -529,9 +529,9 @@ static unsigned find_leaderless(const struct course *course, unsigned leader)
 static void note_gap(struct course *course, unsigned seat, enum probe_kind kind,
                      struct hardship hardship)
 {
-    struct gap gap = {.ms = probe_take_gap_ms(course->probes[seat][kind]),
+    struct long_gap gap = {.ms = probe_take_gap_ms(course->probes[seat][kind]),
                       .ended_ms = course->now_ms};
-    struct gap *worst = &course->worst[seat][kind];
+    struct long_gap *worst = &course->worst[seat][kind];
     int64_t began_ms = gap.ended_ms - gap.ms - POLL_MS;
     hardship.has_lost_leader = course->leader_lost_ms >= began_ms;
     hardship.has_cut_leader = course->leader_cut_ms >= began_ms;
@@ -592,7 +592,7 @@ static void report_gaps(const struct course *course, enum probe_kind kind, struc
     bool is_exceeded = course->gaps->is_exceeded[kind];
     account_add(course->account, "  %-17s", probe_kind_name(kind));
     for (unsigned seat = 0; seat < course->layout.seats_count; seat++) {
-        const struct gap *gap = &course->worst[seat][kind];
+        const struct long_gap *gap = &course->worst[seat][kind];
         if (gap->ms > gap->bound_ms) {
             account_add(course->account, " m%u %.2f to %.2f s (bound %.1f s);",
                         course->machines[seat], seconds_of(course, gap->ended_ms - gap->ms),

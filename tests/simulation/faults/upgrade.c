@@ -64,11 +64,10 @@ void upgrade_check_chunk(const struct machine *machine, const struct history_chu
 
 void upgrade_check_done(struct world *world)
 {
-    uint32_t newest = world->options.upgrades ? FORMAT_NEXT : FORMAT_NEWEST;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
         uint32_t format = identity_format(&machine->identity);
-        if (machine->is_up && machine->identity.actor != 0 && format != newest) {
+        if (machine->is_up && machine->identity.actor != 0 && format != FORMAT_NEWEST) {
             world_violation(world, "format", "m%u still has format %u", i, format);
         }
     }

@@ -1,5 +1,5 @@
-// Some clusters begin with FORMAT_RELEASED (options.upgrades), and get FORMAT_NEXT while faults go
-// on. So the gate is tested also while no feature needs that format.
+// Some clusters begin with FORMAT_RELEASED (options.upgrades), and get FORMAT_NEWEST while faults
+// go on.
 #pragma once
 
 #include "tests/simulation/checks/history.h"

@@ -407,6 +407,8 @@ void machine_open_store(struct machine *machine)
         .reserve_bytes = 64 * MIB,
         .has_peers = world->machines_count > 1,
         .counters_dropped = machine->received_clock,
+        .run = machine->identity.run,
+        .is_copy = machine->is_restored,
         .index_stale_min = 20,
         .list_bytes_max = world->options.short_lists ? 700 : 0,
         // A tiny limit lets short runs merge groups, but it would distort the gaps of sites.
