@@ -61,7 +61,8 @@ static void take_event(struct reader *reader, const struct received_event *event
                         ".%u, where event %u of it comes next",
                         reader->machine, place, number, event->id.counter, event->id.actor,
                         reader->next[number]);
-    } else if (produce->state == PRODUCE_ACKED && reader->read[number] == 0 && *last > number) {
+    } else if (produce->state == PRODUCE_ACKED && reader->read[number] == 0 && *last > number &&
+               !produce->may_be_overtaken) {
         world_violation(world, "reading",
                         "a reader at m%u gets produce %" PRIu64
                         " behind produce %u, which its writer sent later to the same machine",

@@ -28,6 +28,7 @@ static const char *const NAMES[EXCEPTIONS_COUNT] = {
     [EXCEPTION_CAUSE_SET_ASIDE] = "CAUSE_SET_ASIDE",
     [EXCEPTION_EFFECT_STORED_AGAIN] = "EFFECT_STORED_AGAIN",
     [EXCEPTION_TIMER_ENDED_IN_LOSS] = "TIMER_ENDED_IN_LOSS",
+    [EXCEPTION_TAG_LOST] = "TAG_LOST",
     [EXCEPTION_NOTICE_POLICY] = "NOTICE_POLICY",
     [EXCEPTION_NOTICE_RM_BOUND] = "NOTICE_RM_BOUND",
     [EXCEPTION_NOTICE_TRIM_END] = "NOTICE_TRIM_END",
@@ -49,6 +50,14 @@ void exception_note(struct world *world, enum exception exception)
 {
     assert(exception < EXCEPTIONS_COUNT);
     world->exceptions |= (uint64_t)1 << exception;
+}
+
+void exception_end_run(struct world *world, enum exception exception)
+{
+    if (!world->violation.check) {
+        exception_note(world, exception);
+        world->violation = (struct violation){.check = NAMES[exception], .is_excused = true};
+    }
 }
 
 void exception_counts_add(struct exception_counts *counts, uint64_t used)

@@ -26,6 +26,7 @@ enum exception {
     EXCEPTION_CAUSE_SET_ASIDE,
     EXCEPTION_EFFECT_STORED_AGAIN,
     EXCEPTION_TIMER_ENDED_IN_LOSS,
+    EXCEPTION_TAG_LOST,
     // Needless notices to readers. If several explain a notice, the earlier ones are counted.
     EXCEPTION_NOTICE_POLICY,
     EXCEPTION_NOTICE_RM_BOUND,
@@ -48,6 +49,9 @@ enum exception {
 
 // A checker calls this where it would report a violation but for the exception.
 void exception_note(struct world *world, enum exception exception);
+
+// The same if the history cannot describe the rest of the run, which therefore ends.
+void exception_end_run(struct world *world, enum exception exception);
 
 // Zero-initialised is empty.
 struct exception_counts {

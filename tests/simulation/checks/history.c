@@ -36,6 +36,10 @@ void history_deinit(struct history *history)
         }
     }
     for (uint32_t i = 0; i < history->produces_count; i++) {
+        for (uint32_t k = 0; k < history->produces[i].attempts_count; k++) {
+            version_vector_deinit(&history->produces[i].attempts[k].causes);
+        }
+        free(history->produces[i].attempts);
         free(history->produces[i].names);
         version_vector_deinit(&history->produces[i].causes);
     }
@@ -158,8 +162,9 @@ uint8_t history_name_of(struct bytes name)
 }
 
 // What a produce of a client says must be what its client sent, once, in order.
-static void check_produce(struct history *history, const struct history_strand *strand,
-                          uint16_t actor, const struct history_event *event)
+static void check_produce(struct history *history, const struct machine *writer,
+                          const struct history_strand *strand, uint16_t actor,
+                          const struct history_event *event)
 {
     struct world *world = history->world;
     if (event->produce >= history->produces_count) {
@@ -171,6 +176,12 @@ static void check_produce(struct history *history, const struct history_strand *
     if (event->place == 0 && produce->stored == 0) {
         produce->first = (struct event_id){.counter = event->counter, .actor = actor};
         produce->is_on_branch = strand->is_branch;
+        produce->stored_ns = world->schedule.now.ns;
+        if (produce->attempts_count > 0) {
+            once_note_stored(world, event->produce, writer);
+        }
+    } else if (event->place == 0 && produce->attempts_count > 0) {
+        once_judge_double(world, event->produce, writer);
     }
     bool fits = produce->is_judged == strand->is_series && produce->first.actor == actor &&
                 produce->first.counter + event->place == event->counter &&
@@ -379,7 +390,7 @@ void history_add_chunk(struct history *history, const struct machine *writer,
             timer_book_take(&history->world->timers, id, added, &event);
         }
         if (added->name != NAME_SYSTEM && added->was.actor == 0) {
-            check_produce(history, strand, header->actor, added);
+            check_produce(history, writer, strand, header->actor, added);
         } else if (added->name == NAME_SYSTEM && !strand->is_branch) {
             ledgers_take_event(history->world, id, strand->chunks_count - 1, &event);
             access_book_take(history->world->access, id, strand->chunks_count - 1, &event);

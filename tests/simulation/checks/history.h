@@ -131,6 +131,16 @@ static_assert((int)HISTORY_PRODUCE_EVENTS_MAX >= (int)PRODUCER_EVENTS_MAX, "it c
 
 enum produce_state { PRODUCE_SENT, PRODUCE_ACKED, PRODUCE_REFUSED, PRODUCE_UNKNOWN };
 
+// The fields are those of struct history_produce, at the time of the attempt.
+struct history_attempt {
+    unsigned machine;
+    uint32_t disk_life;
+    uint32_t lost_disks;
+    uint32_t same_key; // another produce with its local key that the machine had, or UINT32_MAX
+    int64_t sent_ns;
+    struct version_vector causes;
+};
+
 // A transaction with events is one produce.
 struct history_produce {
     struct event_id first; // as stored
@@ -148,9 +158,16 @@ struct history_produce {
     uint32_t lost_copies; // disks that were lost or replaced while they had it
     uint32_t timed;       // if its name is a timers' target: its index in the timer book
     bool is_on_branch;
-    bool is_mixed;  // its events have different names
-    bool is_judged; // by the leader of a series
-    uint8_t *names; // of a transaction's events, by place; owned
+    bool is_mixed;                    // its events have different names
+    bool is_judged;                   // by the leader of a series
+    uint8_t *names;                   // of a transaction's events, by place; owned
+    struct history_attempt *attempts; // only with a tag or a local key (check_once.h); owned
+    uint32_t attempts_count;
+    uint32_t attempts_capacity;
+    uint32_t local_key; // 0: none
+    uint32_t pipeline;  // its writer's produces with the same have rising ids; 0: no such promise
+    bool may_be_overtaken; // it was repeated, and a node may have refused only this produce
+    int64_t stored_ns;
     int64_t sent_ns;
     struct version_vector causes; // check_causes.h; owned
     // A bit for each place, under any of its ids.

@@ -42,6 +42,26 @@ static void add_events(struct http_gateway *gateway, struct bytes events, uint32
     memory_must(buffer_append(&gateway->content, event.data));
 }
 
+static void add_tag(struct http_gateway *gateway, const struct produce_tag *tag)
+{
+    char node[UUID_TEXT_LENGTH + 1];
+    const uint8_t *lane = tag->attempt.lane.bytes;
+    text_add(&gateway->headers,
+             "Weir-Tag: %016" PRIx64 "%016" PRIx64 ".%" PRIu64 ".%" PRIu64 "\r\n", load_be64(lane),
+             load_be64(lane + 8), tag->attempt.first, tag->attempt.number);
+    if (gateway_below(gateway, 2) == 0) {
+        uuid_format(&gateway->node, node);
+        text_add(&gateway->headers, "If-Weir-Node: %s\r\n", node);
+    }
+    if (lane_attempt_is_repeat(&tag->attempt)) {
+        text_add(&gateway->target, "&repeat=%u", tag->age_ms);
+    }
+    for (uint32_t i = 0; i < tag->nodes_count; i++) {
+        uuid_format(&tag->nodes[i], node);
+        text_add(&gateway->target, ".%s", node);
+    }
+}
+
 static void ask_produce(struct http_gateway *gateway, const struct request_produce *produce)
 {
     struct version_vector after = {0};
@@ -57,6 +77,14 @@ static void ask_produce(struct http_gateway *gateway, const struct request_produ
                  produce->replicas_timeout_ms);
     } else if (after.count > 0) {
         text_add(&gateway->target, "&timeout=%ums", produce->after.timeout_ms);
+    }
+    if (produce->tag.attempt.first != 0) {
+        add_tag(gateway, &produce->tag);
+    }
+    if (produce->local_key.length > 0) {
+        text_add(&gateway->target, "&local");
+        text_add(&gateway->headers, "Idempotency-Key: %.*s\r\n", (int)produce->local_key.length,
+                 (const char *)produce->local_key.data);
     }
     version_vector_deinit(&after);
     gateway_ask(gateway, "POST");
@@ -98,9 +126,10 @@ static struct reply produced_of(struct http_gateway *gateway, const json_t *answ
 {
     struct reply reply = {.kind = REPLY_PRODUCED};
     uint32_t replicas = gateway->request.produce.replicas;
-    uint32_t nodes = replicas > 0 ? (uint32_t)member_number(answer, "nodes") : 1;
-    reply.produced = (struct reply_produced){member_id(answer), count_of(answer), nodes};
-    if (gateway->status != (nodes < replicas ? 202 : 201)) {
+    uint32_t nodes = (uint32_t)member_number(answer, "nodes");
+    uint32_t remarks = json_is_true(json_object_get(answer, "repeated")) ? REMARK_REPEATED : 0;
+    reply.produced = (struct reply_produced){member_id(answer), count_of(answer), nodes, remarks};
+    if (nodes == 0 || gateway->status != (nodes < replicas ? 202 : 201)) {
         gateway_complain(gateway, "does not fit the number of replicas");
     }
     return reply;
@@ -308,12 +337,13 @@ static struct reply reply_to_probe(const struct http_gateway *gateway)
         bool is_barrier = gateway->request.kind == REQUEST_BARRIER;
         return (struct reply){.kind = is_barrier ? REPLY_BARRIER : REPLY_SETTLED};
     }
-    return (struct reply){.kind = REPLY_HELLO,
-                          .hello = {.version = 1,
-                                    .features = gateway->features,
-                                    .cluster = bytes_of(UUID, sizeof UUID),
-                                    .node = bytes_of(UUID, sizeof UUID),
-                                    .data_bytes_max = MIB}};
+    return (struct reply){
+        .kind = REPLY_HELLO,
+        .hello = {.version = 1,
+                  .features = gateway->features,
+                  .cluster = bytes_of(UUID, sizeof UUID),
+                  .node = bytes_of(gateway->node.bytes, sizeof gateway->node.bytes),
+                  .data_bytes_max = MIB}};
 }
 
 void call_take_answer(struct http_gateway *gateway)

@@ -43,7 +43,8 @@ struct http_gateway {
     struct world *world;
     struct endpoint *endpoint;
     struct random random;
-    uint32_t mark; // of the cluster, from the last cursor
+    uint32_t mark;    // of the cluster, from the last cursor
+    struct uuid node; // from the last answer
     uint32_t features;
     bool has_barrier; // all later reads of the connection are linearizable
     char token[TOKEN_TEXT_LENGTH + 1];

@@ -188,6 +188,12 @@ static bool take_head(struct http_gateway *gateway)
     text_add(&gateway->head, "%.*s%c", (int)length, (const char *)gateway->in.data, '\0');
     buffer_consume(&gateway->in, length);
     gateway->status = (unsigned)strtoul((char *)gateway->head.data + strlen("HTTP/1.1"), NULL, 10);
+    const char *node = strstr((const char *)gateway->head.data, "Weir-Node: ");
+    char text[UUID_TEXT_LENGTH + 1] = "";
+    snprintf(text, sizeof text, "%s", node ? node + strlen("Weir-Node: ") : "");
+    if (uuid_parse(text, &gateway->node) != 0) {
+        gateway_complain(gateway, "names no node");
+    }
     return true;
 }
 

@@ -175,7 +175,7 @@ static uint32_t code_of_type(struct bytes type)
     if (bytes_are(type, "slow")) {
         return WIRE_BUSY;
     }
-    for (uint32_t code = WIRE_INVALID_NAMESPACE; code <= WIRE_GONE; code++) {
+    for (uint32_t code = WIRE_INVALID_NAMESPACE; code <= WIRE_UNSETTLED; code++) {
         if (bytes_are(type, wire_error_name(code))) {
             return code;
         }
@@ -193,9 +193,11 @@ struct reply gateway_error_of(struct http_gateway *gateway, const json_t *proble
     if (code == 0) {
         gateway_complain(gateway, "is an unexpected error");
     }
+    bool is_of_repeat = code == WIRE_OUT_OF_REACH || code == WIRE_UNSETTLED;
     if (gateway->status == 520) {
-        code = WIRE_UNKNOWN_OUTCOME;
-    } else if (code == WIRE_UNKNOWN_OUTCOME || (code == WIRE_INTERNAL && gateway->status > 500)) {
+        code = is_of_repeat ? code : WIRE_UNKNOWN_OUTCOME;
+    } else if (code == WIRE_UNKNOWN_OUTCOME || is_of_repeat ||
+               (code == WIRE_INTERNAL && gateway->status > 500)) {
         code = WIRE_BUSY;
     }
     return (struct reply){.kind = REPLY_ERROR,

@@ -127,6 +127,9 @@ static void send_plain(struct probe *probe, uint8_t name, uint32_t count, size_t
     append_events(probe, length, &events);
     request.produce.events_count = count;
     request.produce.events = buffer_bytes(&events);
+    // The default second copy would pace an import, and leave no backlog.
+    request.produce.replicas = probe->config.kind == PROBE_IMPORT;
+    second_copy_note_sent(probe->world, events.length);
     plain_client_send(&probe->asker, &request);
     buffer_deinit(&events);
 }

@@ -1,49 +1,25 @@
-// Frames are made by hand, so that every field of the protocol can be used. A produce is sent once
-// and never again: what its answer did not say is left unknown.
-#include "tests/simulation/clients/producer.h"
-
-#include <inttypes.h>
+// Frames are made by hand, so that every field of the protocol can be used. A producer without tags
+// sends each produce once, and leaves unknown what its answer did not say. One with tags repeats
+// its unanswered produces in order on the next connection, and loses connections on purpose.
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
-#include "tests/simulation/checks/access_book.h"
-#include "tests/simulation/checks/branch.h"
-#include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/wanted.h"
 #include "tests/simulation/clients/http_gateway.h"
+#include "tests/simulation/clients/producer_state.h"
+#include "tests/simulation/clients/stragglers.h"
 #include "tests/simulation/clients/tokens.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 
-enum { OUTSTANDING_MAX = 4, REQUEST_ID_FIRST = 16 };
-
-// A produce that is not answered.
-struct outstanding {
-    uint32_t number;
-    uint64_t above; // the highest counter that the node must hold first; 0: it need not wait
-    struct instant sent_at;
-};
-
-struct producer {
-    struct endpoint endpoint;
-    struct world *world;
-    unsigned index;
-    unsigned machine;
-    uint32_t life;             // of the machine it is connected to
-    const struct token *token; // NULL: it is an administrator there
-    struct http_gateway *http; // NULL: it speaks natively
-    struct buffer out;
-    struct buffer in;
-    struct buffer events;
-    struct outstanding outstanding[OUTSTANDING_MAX];
-    unsigned outstanding_count;
-    bool is_stopped;
-    bool is_ready;    // hello is answered
-    bool has_replied; // in place of its next produce
-    struct happening next;
+enum {
+    RECONNECT_MS_MAX = 400,
+    LOSS_NS_MAX = 1500000, // about the time of an answer
+    KEY_MS = 400,          // a new local key comes into use so often
+    KEYS_IN_USE = 16,
 };
 
 static struct producer *producer_of(struct endpoint *endpoint)
@@ -51,144 +27,221 @@ static struct producer *producer_of(struct endpoint *endpoint)
     return container_of(endpoint, struct producer, endpoint);
 }
 
-// --- Answers -----------------------------------------------------------------------------------
+// --- Attempts ----------------------------------------------------------------------------------
 
-static bool take_outstanding(struct producer *producer, uint32_t number, struct outstanding *out)
+void producer_finish(struct producer *producer, struct outstanding *outstanding,
+                     enum produce_state state)
 {
-    for (unsigned i = 0; i < producer->outstanding_count; i++) {
-        if (producer->outstanding[i].number == number) {
-            *out = producer->outstanding[i];
-            producer->outstanding[i] = producer->outstanding[--producer->outstanding_count];
-            return true;
-        }
-    }
-    return false;
+    producer->world->history.produces[outstanding->number].state = (uint8_t)state;
+    buffer_deinit(&outstanding->events);
+    buffer_deinit(&outstanding->cursor);
+    const struct outstanding *end = &producer->outstanding[--producer->outstanding_count];
+    memmove(outstanding, outstanding + 1, (size_t)(end - outstanding) * sizeof *outstanding);
 }
 
-// Counts the disks that hold the event, may have held it before they rotted, or had it when they
-// were replaced. A member that leaves takes its copy along, also while its report travels.
-static unsigned holders(const struct world *world, struct event_id id,
-                        const struct history_produce *produce)
+void producer_doubt(const struct producer *producer, struct outstanding *outstanding)
 {
-    unsigned count = produce->lost_copies;
-    for (unsigned i = 0; i < world->machines_count; i++) {
-        const struct machine *machine = world->machines[i];
-        uint32_t held = id.actor < machine->held_capacity ? machine->held[id.actor] : 0;
-        const struct history_strand *strand = branch_strand(machine, id.actor);
-        bool is_held = held > 0 && branch_lacks(machine, id) == produce->is_on_branch &&
-                       strand->chunks[held - 1].last >= id.counter;
-        count += is_held || machine->is_rotten;
-    }
-    return count;
-}
-
-static void check_acked(struct world *world, uint32_t number, const struct reply_produced *told)
-{
-    struct history_produce *produce = &world->history.produces[number];
-    produce->told = told->first;
-    produce->nodes_durable = (uint16_t)told->nodes_durable;
-    produce->state = PRODUCE_ACKED;
-    world->history.acked++;
-    causes_note_acknowledged(world, produce);
-    ticks_note_acknowledged(world, produce);
-    if (produce->stored != produce->count || event_id_compare(produce->first, told->first) != 0 ||
-        told->count != produce->count) {
-        world_violation(world, "durability",
-                        "produce %u (%u events) was acknowledged as %" PRIu64
-                        ".%u, on disks are %u events from %" PRIu64 ".%u on",
-                        number, produce->count, told->first.counter, told->first.actor,
-                        produce->stored, produce->first.counter, produce->first.actor);
+    struct produce_tag *tag = &outstanding->request.tag;
+    const struct request_produce *request = &outstanding->request;
+    struct history_produce *produce = &producer->world->history.produces[outstanding->number];
+    outstanding->is_in_doubt = true;
+    // The refusals that concern only this produce do not stop the pipeline.
+    produce->may_be_overtaken |= producer->token || outstanding->cursor.length > 0 ||
+                                 request->replicas > 1 ||
+                                 (produce->local_key != 0 && producer->world->options.upgrades);
+    if (produce_tag_names(tag, &producer->node)) {
         return;
     }
-    struct event_id last = {.counter = told->first.counter + told->count - 1,
-                            .actor = told->first.actor};
-    unsigned holding = holders(world, last, produce);
-    if (told->nodes_durable > 1 && !world->options.old_disks && holding < told->nodes_durable) {
-        world_violation(world, "durability",
-                        "event %" PRIu64 ".%u is said to be on %u nodes, and is on %u",
-                        last.counter, last.actor, told->nodes_durable, holding);
+    outstanding->has_many_nodes |=
+        producer->is_behind_balancer || tag->nodes_count == REPEAT_NODES_MAX;
+    if (outstanding->has_many_nodes) {
+        tag->nodes_count = 0;
+    } else {
+        tag->nodes[tag->nodes_count++] = producer->node;
     }
 }
 
-static void take_error(struct producer *producer, uint32_t number, const struct reply *reply)
+static void send_out(struct producer *producer)
+{
+    if (producer->http) {
+        http_gateway_send(producer->http, buffer_bytes(&producer->out));
+        buffer_clear(&producer->out);
+        return;
+    }
+    size_t room = network_room(&producer->endpoint);
+    size_t length = producer->out.length < room ? producer->out.length : room;
+    if (length > 0) {
+        network_write(&producer->endpoint, bytes_of(producer->out.data, length));
+        buffer_consume(&producer->out, length);
+    }
+}
+
+static void submit(struct producer *producer, const struct request *request)
+{
+    memory_must(request_encode(request, &producer->out));
+    send_out(producer);
+}
+
+static void number_attempt(struct producer *producer, struct outstanding *outstanding)
 {
     struct world *world = producer->world;
-    struct history_produce *produce = &world->history.produces[number];
-    bool is_unknown =
-        reply->error.code == WIRE_UNKNOWN_OUTCOME || reply->error.code == WIRE_INTERNAL;
-    produce->state = is_unknown ? PRODUCE_UNKNOWN : PRODUCE_REFUSED;
-    world_trace(world, "refused", producer->machine, number, reply->error.code);
-    if (world->is_traced) {
-        printf("    %.*s\n", (int)reply->error.text.length, reply->error.text.data);
+    struct produce_tag *tag = &outstanding->request.tag;
+    tag->attempt.number = ++producer->last_attempt;
+    if (outstanding->is_in_doubt) {
+        tag->age_ms = (uint32_t)((world->schedule.now.ns - outstanding->first_at.ns) / 1000000);
+        return;
     }
-    if (!is_unknown && produce->stored > 0) {
-        world_violation(world, "durability", "produce %u is stored, and was refused: %.*s", number,
-                        (int)reply->error.text.length, reply->error.text.data);
+    tag->attempt.first = tag->attempt.number;
+    if (producer->has_idle_lane && world_chance(world, 70)) {
+        tag->attempt.lane = producer->idle_lane;
+    } else {
+        random_bytes(&world->random, tag->attempt.lane.bytes, sizeof tag->attempt.lane.bytes);
+    }
+    producer->has_idle_lane = false;
+}
+
+static bool is_any_sent(const struct producer *producer)
+{
+    bool is_sent = false;
+    for (unsigned i = 0; i < producer->outstanding_count; i++) {
+        is_sent |= producer->outstanding[i].is_sent;
+    }
+    return is_sent;
+}
+
+// No attempt overtakes an earlier one of its connection, so the way changes only between pipelines.
+// A node may store a duplicate if it has dropped the lane, as a tiny table does at once.
+static void choose_delivery(struct producer *producer, bool is_repeat)
+{
+    struct world *world = producer->world;
+    if (!is_any_sent(producer) && producer->delivery != DELIVERY_LATE) {
+        bool is_straggling = world_chance(world, is_repeat ? 25 : 4) &&
+                             stragglers_begin(producer->stragglers, producer->machine);
+        bool is_twice = world->options.lanes_max == 0 && world_chance(world, 30);
+        producer->delivery = !is_straggling ? DELIVERY_DIRECT
+                             : is_twice     ? DELIVERY_TWICE
+                                            : DELIVERY_LATE;
+    }
+    if (producer->delivery == DELIVERY_LATE || world_chance(world, is_repeat ? 10 : 5)) {
+        schedule_hasten(&world->schedule, &producer->loss,
+                        world_after(world, world_between(world, 0, LOSS_NS_MAX)));
     }
 }
 
-// What waited for other events sorts behind them.
-static void check_above(struct producer *producer, uint32_t number, uint64_t above)
+static void send_attempt(struct producer *producer, struct outstanding *outstanding)
 {
-    struct event_id told = producer->world->history.produces[number].told;
-    if (told.counter <= above) {
-        world_violation(producer->world, "after",
-                        "produce %u was to wait until m%u holds all up to counter %" PRIu64
-                        ", and was accepted as event %" PRIu64 ".%u",
-                        number, producer->machine, above, told.counter, told.actor);
+    struct world *world = producer->world;
+    const uint32_t local_key = world->history.produces[outstanding->number].local_key;
+    char key[16];
+    snprintf(key, sizeof key, "p%u", local_key - 1); // as those of the numbered clients
+    if (producer->stragglers) {
+        number_attempt(producer, outstanding);
+        choose_delivery(producer, outstanding->is_in_doubt);
+    }
+    if (producer->stragglers || local_key != 0) {
+        once_note_attempt(world, outstanding->number, producer->machine);
+    }
+    struct request request = {.kind = REQUEST_PRODUCE,
+                              .id = PRODUCE_REQUEST_ID_FIRST + outstanding->number,
+                              .produce = outstanding->request};
+    request.produce.events = buffer_bytes(&outstanding->events);
+    request.produce.after.cursor = buffer_bytes(&outstanding->cursor);
+    request.produce.local_key = local_key != 0 ? bytes_of_text(key) : (struct bytes){0};
+    if (producer->pipeline != 0 && !event_id_is_none(producer->last_id.id)) {
+        request.produce.last_id = producer->last_id;
+    }
+    world_trace(world, outstanding->is_in_doubt ? "repeat" : "produce", producer->machine,
+                outstanding->number, request.produce.events_count);
+    outstanding->is_sent = true;
+    outstanding->sent_at = world->schedule.now;
+    outstanding->is_duplicated = false;
+    if (producer->delivery != DELIVERY_DIRECT) {
+        struct buffer frame = {0};
+        memory_must(request_encode(&request, &frame));
+        outstanding->is_duplicated = stragglers_add(producer->stragglers, buffer_bytes(&frame));
+        buffer_deinit(&frame);
+    }
+    if (outstanding->is_duplicated) {
+        producer_doubt(producer, outstanding);
+    }
+    if (producer->delivery != DELIVERY_LATE) {
+        submit(producer, &request);
     }
 }
 
-// What a token writes it had a right to when it was sent.
-static void check_rights(const struct producer *producer, const struct outstanding *outstanding)
+// --- The connection ----------------------------------------------------------------------------
+
+static void give_up_old_repeats(struct producer *producer)
 {
-    const struct world *world = producer->world;
-    const struct machine *machine = world->machines[producer->machine];
-    const struct history_produce *produce = &world->history.produces[outstanding->number];
-    uint32_t needed = 0;
-    for (uint32_t i = 0; i < produce->count; i++) {
-        needed |= 1U << (ACCESS_WRITES + produce_name_at(produce, i));
+    for (unsigned i = producer->outstanding_count; i > 0; i--) {
+        struct outstanding *outstanding = &producer->outstanding[i - 1];
+        struct instant end = instant_add(outstanding->first_at, duration_ms(REPEAT_PATIENCE_MS));
+        if (instant_reached(end, producer->world->schedule.now)) {
+            once_check_given_up(producer->world, outstanding->number, producer->machine);
+            producer_finish(producer, outstanding, PRODUCE_UNKNOWN);
+        }
     }
-    if (producer->token && machine->is_up && machine->life == producer->life) {
-        access_book_check(world->access, machine, producer->token->hash, needed,
-                          outstanding->sent_at);
+}
+
+static void plan_repeats(struct producer *producer)
+{
+    struct world *world = producer->world;
+    int64_t ns = duration_ms(RECONNECT_MS_MAX).ns >> world_between(world, 0, 10);
+    schedule_set(&world->schedule, &producer->reconnect, world_after(world, ns));
+}
+
+void producer_disconnect(struct producer *producer)
+{
+    for (unsigned i = producer->outstanding_count; i > 0; i--) {
+        struct outstanding *outstanding = &producer->outstanding[i - 1];
+        if (!producer->stragglers || producer->is_stopped) {
+            producer_finish(producer, outstanding, PRODUCE_UNKNOWN);
+        } else if (outstanding->is_sent) {
+            outstanding->is_sent = false;
+            producer_doubt(producer, outstanding);
+        }
+    }
+    if (producer->outstanding_count > 0) {
+        plan_repeats(producer);
+    }
+    schedule_clear(&producer->world->schedule, &producer->loss);
+    producer->delivery = DELIVERY_DIRECT;
+    producer->is_ready = false;
+    buffer_clear(&producer->in);
+    buffer_clear(&producer->out);
+    network_close(&producer->endpoint);
+}
+
+// Ids are ordered by the last id, which another cluster ignores, as any node does a wild one.
+static void take_hello(struct producer *producer, const struct reply_hello *hello)
+{
+    struct uuid cluster;
+    memcpy(cluster.bytes, hello->cluster.data, sizeof cluster.bytes);
+    memcpy(producer->node.bytes, hello->node.data, sizeof producer->node.bytes);
+    if (producer->stragglers && !producer->http && !producer->world->options.poison &&
+        (producer->pipeline == 0 || !uuid_equal(&cluster, &producer->last_id.cluster))) {
+        producer->pipeline++;
+        producer->last_id = (struct last_id){.cluster = cluster};
+        for (unsigned i = 0; i < producer->outstanding_count; i++) {
+            producer->world->history.produces[producer->outstanding[i].number].pipeline = 0;
+        }
+    }
+    producer->is_ready = true;
+    give_up_old_repeats(producer);
+    for (unsigned i = 0; i < producer->outstanding_count; i++) {
+        send_attempt(producer, &producer->outstanding[i]);
     }
 }
 
 static void take_reply(struct producer *producer, const struct reply *reply)
 {
-    bool is_denied = producer->token && reply->id == 0; // the connection ends
-    if (reply->kind == REPLY_HELLO || is_denied) {
-        producer->is_ready = !is_denied;
-        return;
-    }
-    uint32_t number = (uint32_t)(reply->id - REQUEST_ID_FIRST);
-    struct outstanding outstanding = {0};
-    if (reply->id < REQUEST_ID_FIRST || !take_outstanding(producer, number, &outstanding)) {
-        world_violation(producer->world, "simulator",
-                        "an answer to nothing: kind %u id %" PRIu64 " code %u", reply->kind,
-                        reply->id, reply->kind == REPLY_ERROR ? reply->error.code : 0);
-    } else if (reply->kind == REPLY_PRODUCED) {
-        world_trace(producer->world, "acked", producer->machine, number,
-                    reply->produced.first.counter);
-        check_acked(producer->world, number, &reply->produced);
-        check_above(producer, number, outstanding.above);
-        check_rights(producer, &outstanding);
+    if (reply->kind == REPLY_HELLO) {
+        take_hello(producer, &reply->hello);
+    } else if (producer->token && reply->id == 0) { // it is denied, and the connection ends
+        producer->is_ready = false;
     } else {
-        take_error(producer, number, reply);
+        producer_take_answer(producer, reply);
     }
-}
-
-static void disconnect(struct producer *producer)
-{
-    for (unsigned i = 0; i < producer->outstanding_count; i++) {
-        producer->world->history.produces[producer->outstanding[i].number].state = PRODUCE_UNKNOWN;
-    }
-    producer->outstanding_count = 0;
-    producer->is_ready = false;
-    buffer_clear(&producer->in);
-    buffer_clear(&producer->out);
-    network_close(&producer->endpoint);
 }
 
 static void on_readable(struct endpoint *endpoint)
@@ -212,25 +265,13 @@ static void on_readable(struct endpoint *endpoint)
             return;
         }
         take_reply(producer, &reply);
+        if (!endpoint->connection) {
+            return;
+        }
     }
     buffer_consume(&producer->in, producer->in.length - rest.length);
     if (network_has_ended(endpoint)) {
-        disconnect(producer);
-    }
-}
-
-static void send_out(struct producer *producer)
-{
-    if (producer->http) {
-        http_gateway_send(producer->http, buffer_bytes(&producer->out));
-        buffer_clear(&producer->out);
-        return;
-    }
-    size_t room = network_room(&producer->endpoint);
-    size_t length = producer->out.length < room ? producer->out.length : room;
-    if (length > 0) {
-        network_write(&producer->endpoint, bytes_of(producer->out.data, length));
-        buffer_consume(&producer->out, length);
+        producer_disconnect(producer);
     }
 }
 
@@ -241,19 +282,11 @@ static void on_writable(struct endpoint *endpoint)
 
 static const struct endpoint_ops PRODUCER_OPS = {.readable = on_readable, .writable = on_writable};
 
-// --- Requests ----------------------------------------------------------------------------------
-
-static void submit(struct producer *producer, const struct request *request)
-{
-    memory_must(request_encode(request, &producer->out));
-    send_out(producer);
-}
-
 static void connect_somewhere(struct producer *producer)
 {
     struct world *world = producer->world;
     unsigned home = producer->index % world->machines_count;
-    producer->machine = world_chance(world, 70)
+    producer->machine = world_chance(world, producer->outstanding_count > 0 ? 25 : 70)
                             ? home
                             : (unsigned)random_below(&world->random, world->machines_count);
     struct machine *machine = world->machines[producer->machine];
@@ -270,8 +303,23 @@ static void connect_somewhere(struct producer *producer)
     }
 }
 
+static void on_loss(struct happening *happening)
+{
+    producer_disconnect(container_of(happening, struct producer, loss));
+}
+
+static void on_reconnect(struct happening *happening)
+{
+    struct producer *producer = container_of(happening, struct producer, reconnect);
+    if (!producer->endpoint.connection && producer->outstanding_count > 0) {
+        connect_somewhere(producer);
+    }
+}
+
+// --- Produces ----------------------------------------------------------------------------------
+
 static void append_event(struct producer *producer, uint32_t number, uint32_t place,
-                         uint64_t ttl_ms)
+                         uint64_t ttl_ms, struct buffer *events)
 {
     struct world *world = producer->world;
     uint8_t name = produce_name_at(&world->history.produces[number], place);
@@ -283,7 +331,7 @@ static void append_event(struct producer *producer, uint32_t number, uint32_t pl
     memset(data + EVENT_MARK_LENGTH, 'x', padding);
     struct buffer attributes = {0};
     event_append_attribute(number, place, ttl_ms, &attributes);
-    memory_must(event_append(&producer->events, bytes_of_text(HISTORY_NAMES[name]),
+    memory_must(event_append(events, bytes_of_text(HISTORY_NAMES[name]),
                              bytes_of(data, EVENT_MARK_LENGTH + padding),
                              buffer_bytes(&attributes)));
     buffer_deinit(&attributes);
@@ -307,11 +355,10 @@ static uint64_t choose_after(struct world *world, struct request_after *after,
     return above;
 }
 
-static void produce(struct producer *producer)
+static void add_produce(struct producer *producer, uint8_t name, uint32_t local_key)
 {
     struct world *world = producer->world;
     uint32_t count = 1 + (uint32_t)random_below(&world->random, world->options.batch_max);
-    uint8_t name = (uint8_t)random_below(&world->random, NAMES_PLAIN);
     if (world_chance(world, 2)) {
         // Several chunks.
         count = CHUNK_EVENTS_MAX + 1 +
@@ -319,33 +366,67 @@ static void produce(struct producer *producer)
     }
     uint32_t number =
         history_new_produce(&world->history, producer->machine, producer->life, name, count);
-    world->history.produces[number].is_mixed = world_chance(world, 25);
-    world->history.produces[number].writer = (uint16_t)producer->index;
-    buffer_clear(&producer->events);
+    struct history_produce *produce = &world->history.produces[number];
+    produce->is_mixed = world_chance(world, 25) && local_key == 0;
+    produce->writer = (uint16_t)producer->index;
+    produce->local_key = local_key;
+    produce->pipeline = producer->pipeline;
+    struct outstanding *outstanding = &producer->outstanding[producer->outstanding_count++];
+    *outstanding = (struct outstanding){
+        .number = number, .request.events_count = count, .first_at = world->schedule.now};
     // A token has no right to trim.
     bool has_ttl = world->options.ttls && !producer->token && world_chance(world, 30);
     uint64_t ttl_ms = has_ttl ? (uint64_t)world_between(world, 1, 3000) : 0;
     for (uint32_t i = 0; i < count; i++) {
-        append_event(producer, number, i, ttl_ms * ((number + i) % 3));
+        append_event(producer, number, i, ttl_ms * ((number + i) % 3), &outstanding->events);
     }
-    struct request request = {.kind = REQUEST_PRODUCE, .id = REQUEST_ID_FIRST + number};
-    request.produce.events_count = count;
-    request.produce.events = buffer_bytes(&producer->events);
+    struct request_produce *request = &outstanding->request;
     bool is_paused = world->options.scenario == SCENARIO_PAUSES;
     if (world_chance(world, is_paused ? 60 : 20)) {
         uint32_t replicas = 1 + (uint32_t)random_below(&world->random, world->machines_count);
-        request.produce.replicas = is_paused ? 2 : replicas > 16 ? 16 : replicas;
-        request.produce.replicas_timeout_ms = 200 + (uint32_t)random_below(&world->random, 2000);
+        request->replicas = is_paused ? 2 : replicas > 16 ? 16 : replicas;
+        request->replicas_timeout_ms = 200 + (uint32_t)random_below(&world->random, 2000);
     }
-    struct outstanding *outstanding = &producer->outstanding[producer->outstanding_count++];
-    struct buffer cursor = {0};
-    *outstanding = (struct outstanding){.number = number, .sent_at = world->schedule.now};
     if (world_chance(world, 8)) {
-        outstanding->above = choose_after(world, &request.produce.after, &cursor);
+        outstanding->above = choose_after(world, &request->after, &outstanding->cursor);
     }
-    world_trace(world, "produce", producer->machine, number, count);
-    submit(producer, &request);
-    buffer_deinit(&cursor);
+    second_copy_note_sent(world, outstanding->events.length);
+    send_attempt(producer, outstanding);
+}
+
+// The gateway sends its next request also after an error, so repeats over HTTP are not pipelined.
+static bool has_room(const struct producer *producer)
+{
+    unsigned max = producer->http && producer->stragglers ? 1 : OUTSTANDING_MAX;
+    return producer->is_ready && producer->outstanding_count < max;
+}
+
+// Local keys are shared by all producers, and often equal to a key of a numbered client.
+static uint32_t choose_local_key(struct world *world)
+{
+    uint32_t newest = (uint32_t)(world->schedule.now.ns / duration_ms(KEY_MS).ns);
+    uint32_t age = (uint32_t)world_between(world, 0, KEYS_IN_USE) >> world_between(world, 0, 3);
+    if (world->operations.count > 0 && world_chance(world, 30)) {
+        return 1 + world->operations.count - (uint32_t)world_between(world, 0, 2);
+    }
+    return 1 + (newest > age ? newest - age : 0);
+}
+
+static void produce(struct producer *producer)
+{
+    struct world *world = producer->world;
+    uint8_t name = (uint8_t)random_below(&world->random, NAMES_PLAIN);
+    uint32_t local_key = 0;
+    if (world->options.local_keys && world_chance(world, 40)) {
+        name = world_chance(world, 50) ? NAME_KEYED : name % 2;
+        local_key = choose_local_key(world);
+    }
+    add_produce(producer, name, local_key);
+    // A second produce of the key races with the first. Repeats need pipelines.
+    while ((local_key != 0 || producer->stragglers) && has_room(producer) &&
+           world_chance(world, 20)) {
+        add_produce(producer, name, local_key);
+    }
 }
 
 static void on_next(struct happening *happening)
@@ -358,10 +439,10 @@ static void on_next(struct happening *happening)
     if (!producer->endpoint.connection) {
         connect_somewhere(producer);
     } else if (world_chance(world, producer->token ? 5 : 1)) {
-        disconnect(producer);
+        producer_disconnect(producer);
     } else if (producer->has_replied) {
         producer->has_replied = false;
-    } else if (producer->is_ready && producer->outstanding_count < OUTSTANDING_MAX) {
+    } else if (has_room(producer)) {
         produce(producer);
     }
     schedule_set(&world->schedule, happening,
@@ -376,17 +457,25 @@ struct producer *producer_new(struct world *world, unsigned index)
     producer->endpoint.ops = &PRODUCER_OPS;
     producer->http = http_gateway_new(world, &producer->endpoint, index);
     producer->next.happen = on_next;
+    producer->loss.happen = on_loss;
+    producer->reconnect.happen = on_reconnect;
+    if (world->options.tags && world_chance(world, 80)) {
+        producer->stragglers = stragglers_new(world, index);
+        producer->is_behind_balancer = world_chance(world, 35);
+    }
     return producer;
 }
 
 void producer_free(struct producer *producer)
 {
-    disconnect(producer);
+    producer->is_stopped = true;
+    producer_disconnect(producer);
+    stragglers_free(producer->stragglers);
+    schedule_clear(&producer->world->schedule, &producer->reconnect);
     schedule_clear(&producer->world->schedule, &producer->next);
     http_gateway_free(producer->http);
     buffer_deinit(&producer->in);
     buffer_deinit(&producer->out);
-    buffer_deinit(&producer->events);
     free(producer);
 }
 
@@ -399,12 +488,16 @@ void producer_start(struct producer *producer)
 void producer_stop(struct producer *producer)
 {
     producer->is_stopped = true;
+    stragglers_drop(producer->stragglers);
+    if (producer->stragglers && !producer->is_ready) {
+        producer_disconnect(producer);
+    }
 }
 
 void producer_reply(struct producer *producer, unsigned machine)
 {
-    if (producer->machine == machine && producer->is_ready && !producer->is_stopped &&
-        !producer->has_replied && producer->outstanding_count < OUTSTANDING_MAX) {
+    if (producer->machine == machine && !producer->is_stopped && !producer->has_replied &&
+        has_room(producer)) {
         producer->has_replied = true;
         produce(producer);
     }

@@ -245,6 +245,7 @@ static void on_loop(struct happening *happening)
     ledgers_observe_turn(machine);
     causes_observe_turn(machine);
     ticks_observe_turn(machine);
+    health_observe(machine);
     machine->is_last &= !atomic_load(&machine->node->view.may_produce);
     if (world->options.access) {
         access_book_check_open(world->access, machine);
@@ -409,6 +410,7 @@ void machine_open_store(struct machine *machine)
         .counters_dropped = machine->received_clock,
         .run = machine->identity.run,
         .is_copy = machine->is_restored,
+        .lanes_max = world->options.lanes_max,
         .index_stale_min = 20,
         .list_bytes_max = world->options.short_lists ? 700 : 0,
         // A tiny limit lets short runs merge groups, but it would distort the gaps of sites.
@@ -500,6 +502,7 @@ void machine_start(struct machine *machine)
         return;
     }
     machine->is_up = true;
+    health_observe(machine);
     observe_recovery(machine);
     const struct node_config config = {
         .identity = &machine->identity,

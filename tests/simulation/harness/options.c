@@ -517,6 +517,19 @@ static void choose_loads(struct options *options)
     options->has_dialogue = false;
 }
 
+// Tiny tables drop the lanes of unanswered produces.
+static void choose_once(struct options *options)
+{
+    struct random random;
+    random_init(&random, options->seed ^ 0x09ceULL);
+    if (options->is_large) {
+        return;
+    }
+    options->tags = chance(&random, 60);
+    options->local_keys = chance(&random, 40);
+    options->lanes_max = chance(&random, 20) ? 1U << random_below(&random, 5) : 0;
+}
+
 void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, enum run_kind kind)
 {
     bool has_timers = kind == RUN_TIMERS;
@@ -536,6 +549,7 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
     } else {
         choose_mixed(options, seed, nodes, kind);
     }
+    choose_once(options);
     options->timers = has_timers || kind == RUN_SICK;
     options->has_dialogue &= !has_timers;
     if (has_loads) {

@@ -138,6 +138,9 @@ struct options {
     bool linearizable_reads; // the setting for Redis clients
     bool redis;              // clients (redis_clients.h)
     bool http;               // every second client speaks it (http_gateway.h)
+    bool tags;               // most producers repeat their produces
+    bool local_keys;         // producers use them
+    uint32_t lanes_max;      // see struct store_config
     bool timers;             // a client sets them (timer_client.h)
     bool loads;              // a client repeats them (number_reader.h), and the loops answer hits
     uint64_t cache_bytes;    // of streams and latest ids; 0: the default

@@ -549,7 +549,7 @@ static void run_world(const struct options *options, bool is_traced, struct run_
         run_course(world, &result);
     }
     world->is_traced = world->options.story.is_told = false; // the rest is only tidied up
-    result.is_violated = world->violation.check;
+    result.is_violated = world->violation.check && !world->violation.is_excused;
     result.at_s = (double)world->violation.at.ns / 1e9;
     snprintf(result.check, sizeof result.check, "%s",
              world->violation.check ? world->violation.check : "");

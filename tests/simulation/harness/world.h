@@ -3,8 +3,11 @@
 #pragma once
 
 #include "proto/base/random.h"
+#include "tests/simulation/checks/check_once.h"
+#include "tests/simulation/checks/check_second_copy.h"
 #include "tests/simulation/checks/check_ticks.h"
 #include "tests/simulation/checks/exceptions.h"
+#include "tests/simulation/checks/health_watch.h"
 #include "tests/simulation/checks/history.h"
 #include "tests/simulation/checks/removal_book.h"
 #include "tests/simulation/checks/series_book.h"
@@ -45,6 +48,7 @@ struct violation {
     const char *check; // NULL: none
     struct instant at;
     char text[600];
+    bool is_excused; // see exception_end_run
 };
 
 struct world {
@@ -87,6 +91,8 @@ struct world {
     struct machine *lone;  // the only member, when it was put back to a backup
     struct history history;
     struct ticks_book ticks;
+    struct health_watch health;
+    struct second_copy_book second_copies;
     struct messages_sent sent;
     struct violation violation;
     uint32_t clusters;     // how often one was founded from a backup, when all disks were lost
