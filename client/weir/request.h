@@ -4,6 +4,9 @@
 // (WEIR_NOTICE_RESULT) unless it is waited for. Results arrive in any order. No connection is
 // needed yet, and if one is lost, requests that only read are sent to the next node. An action on
 // the cluster is meant for the connected node, and is never repeated.
+//
+// After a change of node, the first read or subscription waits until that node has this client's
+// last write. After a quarter of the node's `cluster_timeout`, it is served without that write.
 #pragma once
 
 #include "client.h"
@@ -198,7 +201,7 @@ struct weir_cluster_status {
     struct weir_bytes text; // for people: what an action did, or what VERIFY found
     uint32_t format;        // 1, or 2 with numbered events
     uint16_t leader;        // the actor that numbers events; 0: this node knows none
-    const uint16_t *voters; // their actors; none before the first numbered produce
+    const uint16_t *voters; // their actors; none until they are chosen
     size_t voters_count;
     uint64_t checksum; // VERIFY: equal on nodes with equal logs
     // Why numbered produces and linearizable reads fail at this node. Empty: they have a leader or

@@ -74,6 +74,7 @@ integration_tests = {
     'package_conditions': 300,
     'package_managing': 180,
     'package_processors': 300,
+    'package_repeats': 300,
     'package_scenarios': 300,
     'package_transactions': 120,
     'python_jobs': 120,
@@ -86,6 +87,7 @@ integration_tests = {
     'backlog': 600,
     'causal_order': 300,
     'cut_off_readers': 240,
+    'first_voters': 300,
     'foreign_cluster': 120,
     'full_member': 240,
     'full_voters': 300,
@@ -94,15 +96,19 @@ integration_tests = {
     'last_id': 120,
     'leader_change': 400,
     'leaving': 300,
+    'local_keys': 180,
     'membership': 240,
     'one_cluster': 300,
     'readiness': 120,
+    'repeats': 240,
     'replication': 300,
     'retired': 180,
     'reverted_alone': 180,
+    'second_copy': 180,
     'sick_coordinator': 400,
     'sick_leader': 400,
     'sick_member': 400,
+    'ticks': 120,
     'slow_import': 300,
     'torture': 300,
     'unused_node': 120,
@@ -303,7 +309,7 @@ integration_tests = {
 unsanitized = ['embed_exit', 'install', 'packages', 'release', 'released_library', 'released_tests',
                'site']
 # These also run with the thread sanitizer.
-threaded = ['bad_input', 'blobs', 'boundary', 'causal_order', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'last_id', 'latest', 'lifecycle', 'lifecycle_events', 'links', 'loads', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'replication', 'replies', 'restart', 'retention', 'run', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'timers_cli', 'timers_firing', 'timers_http', 'timers_reach', 'timers_removal', 'tls', 'transactions', 'transactions_json', 'trimming']
+threaded = ['bad_input', 'blobs', 'boundary', 'causal_order', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'last_id', 'latest', 'lifecycle', 'lifecycle_events', 'links', 'loads', 'local_keys', 'metrics', 'migrating', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'repeats', 'replication', 'replies', 'restart', 'retention', 'run', 'second_copy', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'timers_cli', 'timers_firing', 'timers_http', 'timers_reach', 'timers_removal', 'tls', 'transactions', 'transactions_json', 'trimming']
 # These run in a plain `tests/run`, with only the packages of `deploy/install-deps --quick-tests`.
 smoke = ['access', 'backup', 'bank', 'cluster_cli', 'consistency', 'derived_tokens', 'example', 'filters', 'http_manage', 'http_produce', 'http_read', 'http_workers', 'lifecycle', 'numbered_http', 'patterns', 'policies', 'produce', 'python_workers', 'queue_restarts', 'redis_groups', 'redis_keys', 'removal_cli', 'restart', 'rolling_restart', 'subscriptions', 'tls_client']
 
@@ -353,12 +359,13 @@ test(
 
 # The part `languages`, with the folder of each file. Each name begins with the language whose
 # toolchain the file needs.
-# LANGUAGE_scenarios and LANGUAGE_conditions are test_package_*.py, with that language's package.
+# LANGUAGE_scenarios, _conditions and _repeats are test_package_*.py, with that language's package.
 language_tests = {
   'csharp_example': 'clients',
   'ruby_example': 'clients',
   'go_package': 'clients',
   'go_conditions': 'clients',
+  'go_repeats': 'clients',
   'go_scenarios': 'clients',
   'go_redis': 'redis',
   'go_watermill': 'redis',
@@ -366,11 +373,14 @@ language_tests = {
   'java_redis': 'redis',
   'java_package': 'clients',
   'java_conditions': 'clients',
+  'java_repeats': 'clients',
   'java_scenarios': 'clients',
   'rust_package': 'clients',
   'rust_conditions': 'clients',
+  'rust_repeats': 'clients',
   'rust_scenarios': 'clients',
   'elixir_conditions': 'clients',
+  'elixir_repeats': 'clients',
   'elixir_scenarios': 'clients',
   'elixir_package': 'clients',
 }
@@ -379,7 +389,7 @@ foreach name, folder : language_tests
   test(
     name,
     python,
-    args: files(folder / 'test_@0@.py'.format(subject in ['conditions', 'scenarios'] ? 'package_' + subject : name)),
+    args: files(folder / 'test_@0@.py'.format(subject in ['conditions', 'repeats', 'scenarios'] ? 'package_' + subject : name)),
     env: {'WEIR_BUILD': meson.project_build_root(), 'WEIR_TEST_PACKAGE': name.split('_')[0]},
     protocol: 'tap',
     suite: 'languages',
