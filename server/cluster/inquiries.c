@@ -11,7 +11,6 @@
 #include <sys/param.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/base/planted.h"
 #include "server/cluster/cluster_state.h"
 #include "server/session/produce/inquiry.h"
 
@@ -185,7 +184,7 @@ static void add_witness(struct search *search, const struct replica_member *memb
 {
     if (search->count > LINKS_MAX || (is_large && !member->is_self && member->link == 0)) {
         note_doubt(search->inquiry, TAG_LATER, member->actor, "has no link to this node");
-    } else if (search->count < 2 || !IS_PLANTED(PLANTED_ONLY_FIRST_NODE_ASKED)) {
+    } else {
         search->witnesses[search->count++] =
             (struct witness){.node = member->node, .actor = member->actor};
     }

@@ -213,7 +213,7 @@ static int commit_add(struct builder *builder, struct append *append)
     int err = has_tag ? commit_find_tag(store, append) : 0;
     if (err || append->result != 0) {
         if (append->is_pipeline_refused && append->result != STORE_REPEATED) {
-            *append->is_pipeline_refused |= !IS_PLANTED(PLANTED_TAG_LEAVES_PIPELINE_OPEN);
+            *append->is_pipeline_refused = true;
         }
         return err;
     }

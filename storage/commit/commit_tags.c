@@ -9,7 +9,6 @@
 #include <sys/param.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/base/planted.h"
 #include "storage/commit/commit.h"
 
 #define META_TAGS "tags"
@@ -156,7 +155,7 @@ void commit_undo_tags(struct store *store)
 static bool may_have_dropped(const struct commit_tags *tags, const struct append_tag *tag)
 {
     uint64_t dropped_ms = lane_table_dropped_ms(tags->lanes);
-    return dropped_ms != 0 && !IS_PLANTED(PLANTED_TAG_FORGOTTEN_IN_SILENCE) &&
+    return dropped_ms != 0 &&
            (int64_t)(dropped_ms - tags->started_ms) + TRANSIT_MS_MAX >= tag->sent_ms;
 }
 
@@ -207,11 +206,7 @@ void commit_note_tag(struct store *store, const struct append *append)
         lane.stored = attempt->first;
         lane.digest = append->tag.digest;
         lane.id = (struct event_id){.counter = append->first, .actor = append->actor};
-    } else if (IS_PLANTED(PLANTED_QUESTION_SHUTS_NOTHING_OUT)) {
-        return;
-    } else if (IS_PLANTED(PLANTED_ONLY_FIRST_ATTEMPT_SHUT_OUT)) {
-        lane.seen = attempt->first;
     }
     lane_table_put(tags->lanes, &lane);
-    store->commit->must_write |= !is_question || !IS_PLANTED(PLANTED_QUESTION_NOT_WRITTEN);
+    store->commit->must_write = true;
 }

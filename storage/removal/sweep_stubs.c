@@ -209,9 +209,8 @@ static bool may_need_stubs(const struct judge *judge)
     if (header->actor >= SERIES_ACTOR_MIN) {
         return true;
     }
-    return chunk_may_have_stubs(header) && !IS_PLANTED(PLANTED_LOCAL_KEY_WITHOUT_STUB) &&
-           (judge->is_recent || judge->now_ms < REQUEST_KEPT_MS ||
-            judge->now_ms - REQUEST_KEPT_MS < header->timestamp_ms);
+    return chunk_may_have_stubs(header) && (judge->is_recent || judge->now_ms < REQUEST_KEPT_MS ||
+                                            judge->now_ms - REQUEST_KEPT_MS < header->timestamp_ms);
 }
 
 int sweep_choose_stubs(struct store *store, const struct chunk_header *header, struct bytes chunk,

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/base/planted.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -83,7 +82,7 @@ static bool claim(struct local_key *key)
         *at = key;
     }
     pthread_mutex_unlock(&node->claims.lock);
-    return is_free || IS_PLANTED(PLANTED_LOCAL_KEY_UNCLAIMED);
+    return is_free;
 }
 
 static void release(struct local_key *key)
@@ -91,10 +90,8 @@ static void release(struct local_key *key)
     struct node *node = key->session->service->node;
     pthread_mutex_lock(&node->claims.lock);
     struct local_key **at = find_claim(node, key);
-    assert(*at == key || IS_PLANTED(PLANTED_LOCAL_KEY_UNCLAIMED));
-    if (*at == key) {
-        *at = key->next;
-    }
+    assert(*at == key);
+    *at = key->next;
     pthread_mutex_unlock(&node->claims.lock);
 }
 
@@ -155,7 +152,7 @@ static int look_up(struct local_key *key)
 {
     struct service *service = key->session->service;
     struct store *store = service->node->store;
-    uint64_t ordinal = IS_PLANTED(PLANTED_LOCAL_KEY_OLD_ROWS) ? 0 : store_ordinal(store);
+    uint64_t ordinal = store_ordinal(store);
     struct key_probe probe = {
         .name = bytes_of(key->bytes + KEY_HASH_LENGTH, key->length - KEY_HASH_LENGTH),
         .key = key->bytes,

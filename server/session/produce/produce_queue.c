@@ -8,7 +8,6 @@
 #include <stdlib.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/base/planted.h"
 #include "server/session/node.h"
 #include "server/session/produce/cause_wait.h"
 #include "server/session/produce/earlier_copy.h"
@@ -96,8 +95,7 @@ void produces_refuse_next(struct session *session)
 
 void produces_refuse_rest(struct session *session)
 {
-    session->has_unsettled =
-        !session->is_unpipelined && !IS_PLANTED(PLANTED_TAG_LEAVES_PIPELINE_OPEN);
+    session->has_unsettled = !session->is_unpipelined;
 }
 
 void produces_break_pipeline(struct session *session)
