@@ -4,6 +4,7 @@
 
 #include <sys/param.h>
 
+#include "proto/base/cluster_timeout.h"
 #include "tests/simulation/harness/machine.h"
 
 enum {

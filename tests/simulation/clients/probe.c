@@ -128,7 +128,7 @@ static void send_plain(struct probe *probe, uint8_t name, uint32_t count, size_t
     request.produce.events_count = count;
     request.produce.events = buffer_bytes(&events);
     // The default second copy would pace an import, and leave no backlog.
-    request.produce.replicas = probe->config.kind == PROBE_IMPORT;
+    request.produce.replicas = probe->config.kind == PROBE_IMPORT && !probe->config.is_burst;
     second_copy_note_sent(probe->world, events.length);
     plain_client_send(&probe->asker, &request);
     buffer_deinit(&events);
@@ -219,6 +219,16 @@ static void send_pair(struct probe *probe)
     }
 }
 
+static void send_import(struct probe *probe)
+{
+    uint32_t count = probe->config.is_burst ? probe->config.produces : 1;
+    for (uint32_t i = 0; i < count; i++) {
+        send_plain(probe, NAME_IMPORTED, probe->config.produce_bytes / IMPORT_EVENT_BYTES,
+                   IMPORT_EVENT_BYTES);
+    }
+    probe->produce -= count - 1;
+}
+
 static void send_request(struct probe *probe)
 {
     switch (probe->config.kind) {
@@ -246,8 +256,7 @@ static void send_request(struct probe *probe)
         send_pair(probe);
         break;
     case PROBE_IMPORT:
-        send_plain(probe, NAME_IMPORTED, probe->config.produce_bytes / IMPORT_EVENT_BYTES,
-                   IMPORT_EVENT_BYTES);
+        send_import(probe);
         break;
     }
 }
@@ -307,6 +316,9 @@ static void finish_if_done(struct probe *probe)
     } else if (probe->config.kind != PROBE_IMPORT) {
         probe->step = PAIR_PLAIN;
         go_on_after(probe, duration_ms(world_between(probe->world, PAUSE_MS_MIN, PAUSE_MS_MAX)).ns);
+    } else if (probe->config.is_burst) {
+        probe->produces_done++;
+        probe->produce++;
     } else if (++probe->produces_done < probe->config.produces) {
         go_on_after(probe, (int64_t)probe->config.produce_bytes * IMPORT_NS_PER_BYTE);
     }
@@ -389,6 +401,14 @@ static void on_answer(struct plain_client *client, const struct reply *reply)
         note_stored(probe, reply->produced.first);
         probe->last = reply->produced.first;
         probe->last.counter += reply->produced.count - 1;
+    }
+    if (probe->config.is_burst &&
+        (reply->kind != REPLY_PRODUCED || reply->produced.nodes_durable < 2)) {
+        world_violation(probe->world, "copies",
+                        "produce %u, number %u of a burst of %u with %u bytes each, gets no second "
+                        "copy, although the lines are near and steady",
+                        probe->produce, probe->produces_done + 1, probe->config.produces,
+                        probe->config.produce_bytes);
     }
     if (reply->kind == REPLY_ERROR) {
         note_error(probe, reply);

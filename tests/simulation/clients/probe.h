@@ -17,7 +17,7 @@ enum probe_kind {
     // A plain produce, and then a keyed one with that last id. If the keyed one fails, the client
     // sends it to the other machine.
     PROBE_PAIR = PROBES_MEASURED,
-    PROBE_IMPORT, // plain produces at 10 MB/s
+    PROBE_IMPORT, // plain produces with one replica, at 10 MB/s
 };
 
 enum { PROBE_KINDS = PROBE_IMPORT + 1 }; // each kind is one writer in the history
@@ -31,6 +31,7 @@ struct probe_config {
     bool may_lose_other;    // it subscribes again if the other machine ends the subscription
     uint32_t produce_bytes; // PROBE_IMPORT
     uint32_t produces;
+    bool is_burst; // the import is one pipeline, and each produce must get the default second copy
 };
 
 const char *probe_kind_name(enum probe_kind kind);

@@ -25,6 +25,8 @@ enum {
     LINE_NS_PER_KIB = 1024000, // 8 Mbit/s
     PRODUCE_BYTES = 64 * KIB,
     LARGE_PRODUCE_BYTES = 1 * MIB,
+    BURST_BYTES = 6 * MIB, // it takes longer than cluster_timeout
+    BURST_MS_MAX = 30000,
 };
 
 struct course {
@@ -197,9 +199,11 @@ static bool is_import_everywhere(const struct course *course)
 static void await_backlog(struct course *course)
 {
     struct world *world = course->world;
+    int64_t backlog_ms = 0; // between the import's last answer and its arrival
     course->backlog_known_at = world_after_ms(world, UNKNOWING_MS);
     for (int64_t ms = 0; world_pass(world, POLL_MS) && !is_import_everywhere(course);
          ms += POLL_MS) {
+        backlog_ms += event_id_is_none(probe_import_end(course->import)) ? 0 : POLL_MS;
         if (ms > 3 * course->duration_ms) {
             world_violation(world, "gaps", "a backlog of %d s has not arrived after %d s",
                             (int)(course->duration_ms / 1000), (int)(ms / 1000));
@@ -214,6 +218,10 @@ static void await_backlog(struct course *course)
         if (course->pair && course->overtaking.text[0] == '\0') {
             (void)probe_is_overtaken(course->pair, &course->overtaking);
         }
+    }
+    if (backlog_ms < course->duration_ms / 4) {
+        world_violation(world, "simulator", "an import of %d s leaves a backlog of only %d ms",
+                        (int)(course->duration_ms / 1000), (int)backlog_ms);
     }
 }
 
@@ -249,6 +257,26 @@ static void run_fetch(struct course *course)
         start_import(course, any_healthy(course), LINE_NS_PER_KIB);
     }
     await_backlog(course);
+}
+
+// A burst with the default second copy outruns lines of 16 Mbit/s.
+static void run_burst(struct course *course)
+{
+    struct world *world = course->world;
+    uint32_t produce_bytes = world_chance(world, 50) ? LARGE_PRODUCE_BYTES : PRODUCE_BYTES;
+    set_sick_lines(course, line_of(world, LINE_NS_PER_KIB / 2));
+    course->import = probe_new(world, (struct probe_config){.kind = PROBE_IMPORT,
+                                                            .machine = course->sick->index,
+                                                            .produce_bytes = produce_bytes,
+                                                            .produces = BURST_BYTES / produce_bytes,
+                                                            .is_burst = true});
+    for (int64_t ms = 0; world_pass(world, POLL_MS) && !is_import_everywhere(course);
+         ms += POLL_MS) {
+        if (ms > BURST_MS_MAX) {
+            world_violation(world, "copies", "a burst has not arrived after %d ms", (int)ms);
+        }
+    }
+    probe_free(course->import);
 }
 
 // --- The course ----------------------------------------------------------------------------------
@@ -387,5 +415,8 @@ void sick_member_run(struct world *world, struct gaps *gaps_out)
         world_violation(world, "gaps", "m%u of %u is sick (%s, %s).%s", course.sick->index,
                         world->machines_count, condition_name(sickness.condition),
                         role_name(sickness.role), findings.text);
+    } else if (!course.import) {
+        run_burst(&course);
+        heal(&course);
     }
 }

@@ -23,10 +23,11 @@ enum {
     POLL_MS = 20,
     WARM_UP_MS = 1500,
     CHAIN_SETTLE_MS = 3000, // the missing links have died, and a leader has a majority
-    HEALED_MS = 2000,       // the probes go on, because the end of a backlog must not hurt either
-    STARTED_MS = 1000,      // with the target for a gap, a member serves 2 s after its start
-    REDIAL_MS = 2000,       // a dial times out after 1 s, and the next one follows within 1 s
-    DEAD_LINK_MS = 2000,    // the others keep the links of a member that has lost its power
+    BACKLOG_MS_MIN = 3000,
+    HEALED_MS = 2000,    // the probes go on, because the end of a backlog must not hurt either
+    STARTED_MS = 1000,   // with the target for a gap, a member serves 2 s after its start
+    REDIAL_MS = 2000,    // a dial times out after 1 s, and the next one follows within 1 s
+    DEAD_LINK_MS = 2000, // the others keep the links of a member that has lost its power
     STOP_MS_MAX = 3000,
     ARRIVAL_MS_MIN = 30000,
     FRAME_BYTES = 256 * KIB,
@@ -396,6 +397,17 @@ static bool are_imports_everywhere(const struct course *course)
     return true;
 }
 
+// Whether an import has all its answers, and the imports have not arrived.
+static bool has_backlog(const struct course *course)
+{
+    bool is_answered = false;
+    for (unsigned seat = 0; seat < course->layout.seats_count; seat++) {
+        const struct probe *import = course->imports[seat];
+        is_answered |= import && !event_id_is_none(probe_import_end(import));
+    }
+    return is_answered && !are_imports_everywhere(course);
+}
+
 // --- The judge -----------------------------------------------------------------------------------
 
 // On a narrow line, a member that returns first fetches what it has missed.
@@ -657,11 +669,18 @@ static void await_imports(struct course *course)
     }
     int64_t bound_ms =
         ARRIVAL_MS_MIN + 3 * bytes * 8 / layout_slowest_kbit(layout, layout_all(layout));
+    int64_t backlog_ms = 0;
     while (step(course) && !(are_imports_everywhere(course) && are_faults_over(course))) {
+        backlog_ms += has_backlog(course) ? POLL_MS : 0;
         if (course->now_ms > bound_ms) {
             world_violation(course->world, "gaps", "a backlog has not arrived after %d s",
                             (int)(bound_ms / 1000));
         }
+    }
+    if (backlog_ms < BACKLOG_MS_MIN &&
+        course->world->options.sickness.condition != CONDITION_DRAWN) {
+        world_violation(course->world, "simulator", "the import leaves a backlog of only %d ms",
+                        (int)backlog_ms);
     }
     course->gaps->crossings = count_crossings(course);
     if (!course->world->violation.check) {

@@ -19,6 +19,7 @@ static const char *const ASKS[] = {
     [ASK_HOLDS] = "may it be retired?",
     [ASK_COUNTS] = "how many events are left?",
     [ASK_SERIES] = "may it become the series?",
+    [ASK_ECHO] = "answer at once",
 };
 #define ASKS_COUNT (sizeof ASKS / sizeof ASKS[0])
 
@@ -52,6 +53,28 @@ static void say_answer(const struct peer_answer *answer)
            answer->result <= ANSWER_LATER ? RESULTS[answer->result] : "?", answer->actor,
            answer->counter, answer->text.length > 0 ? ": " : "", (int)answer->text.length,
            answer->text.length > 0 ? (const char *)answer->text.data : "");
+}
+
+static void say_tag(const struct peer_tag *tag)
+{
+    printf("asks (%" PRIu64 ") for attempts %" PRIu64 " to %" PRIu64 " of lane %08x, %u ms old",
+           tag->token, tag->attempt.first, tag->attempt.number, load_be32(tag->attempt.lane.bytes),
+           tag->age_ms);
+}
+
+static void say_tag_answer(const struct peer_tag_answer *answer)
+{
+    static const char *const VERDICTS[] = {
+        [TAG_ABSENT] = "none is stored, and none will be",
+        [TAG_FOUND] = "one is stored",
+        [TAG_UNSETTLED] = "it will never know",
+        [TAG_LATER] = "it cannot tell now",
+    };
+    printf("answers (%" PRIu64 ") about attempts: %s", answer->token,
+           answer->verdict <= TAG_LATER ? VERDICTS[answer->verdict] : "?");
+    if (answer->verdict == TAG_FOUND) {
+        printf(" as %" PRIu64 ".%u", answer->first.counter, answer->first.actor);
+    }
 }
 
 static void say_other(const struct peer_message *message)
@@ -111,6 +134,10 @@ static void say_message(const struct peer_message *message)
         say_ask(&message->ask);
     } else if (message->kind == PEER_ANSWER) {
         say_answer(&message->answer);
+    } else if (message->kind == PEER_TAG) {
+        say_tag(&message->tag);
+    } else if (message->kind == PEER_TAG_ANSWER) {
+        say_tag_answer(&message->tag_answer);
     } else if (message->kind == PEER_REFUSE) {
         printf("ends the connection: %s, %.*s",
                peer_refusal_name((enum peer_refusal)message->refuse.code),
