@@ -1,5 +1,5 @@
-// The faults are read from the machines and paths, not from the code that causes them, so a new
-// kind of fault needs no call here. A fault that matters to a node causes a turn there.
+// The faults are read from the machines and paths, not from the code that causes them. Only
+// ambush.c reports the chunks that it drops. A fault that matters to a node causes a turn there.
 #include "tests/simulation/checks/health_watch.h"
 
 #include <sys/param.h>

@@ -127,6 +127,7 @@ bool ambush_drops(struct ambush *ambush, unsigned from, unsigned to, struct byte
     bool is_lost = kind == PEER_CHUNKS && (kinds & LOST_CHUNKS);
     if (is_lost) {
         ambush->starved[to] |= 1U << from;
+        ambush->world->health.machines[from].apart_ns[to] = ambush->world->schedule.now.ns;
     }
     if (kind == PEER_VOTING) {
         struct peer_scratch scratch = {0};
