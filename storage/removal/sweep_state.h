@@ -335,6 +335,12 @@ int sweep_edit_write(struct store *store) MUST_CHECK;
 // Chooses the events in `gone` that stay as stubs, and lists the chunk for its next visit. ERR_*.
 int sweep_choose_stubs(struct store *store, const struct chunk_header *header, struct bytes chunk,
                        uint64_t ordinal, uint64_t gone, uint64_t *stubs_out) MUST_CHECK;
+// Returns 0 while no stub may go.
+uint64_t sweep_time_for_stubs(struct sweep *sweep);
+void sweep_revisit_at(struct sweep_edit *edit, uint64_t time_ms, struct event_id chunk);
+
+// --- sweep_revisits.c ---
+
 int sweep_step_revisits(struct store *store) MUST_CHECK;
 
 // --- sweep_search.c ---

@@ -12,7 +12,6 @@
 
 #define META_STUB "stub/"
 #define PRODUCER_KEPT_MS ((uint64_t)7 * 24 * 3600 * 1000)
-#define DAMAGE_RETRY_MS ((uint64_t)3600 * 1000)
 
 enum {
     PREFIX_LENGTH = sizeof META_STUB - 1,
@@ -31,12 +30,12 @@ struct judge {
     uint64_t version;  // of that namespace
 };
 
-static uint64_t time_for_stubs(struct sweep *sweep)
+uint64_t sweep_time_for_stubs(struct sweep *sweep)
 {
     return atomic_load(&sweep->stub_holds) > 0 ? 0 : atomic_load(&sweep->keeper_ms);
 }
 
-static void revisit_at(struct sweep_edit *edit, uint64_t time_ms, struct event_id chunk)
+void sweep_revisit_at(struct sweep_edit *edit, uint64_t time_ms, struct event_id chunk)
 {
     due_list_put(edit->batch, DUE_REVISIT, (struct due_entry){.time_ms = time_ms, .chunk = chunk});
     edit->revisit_ms = time_ms < edit->revisit_ms ? time_ms : edit->revisit_ms;
@@ -76,7 +75,7 @@ static int replace_record(struct judge *judge, struct bytes name, uint64_t numbe
     int result = disk_get(judge->store->log, LOG_META, key, &old);
     uint64_t recorded = result == 0 && old.length == RECORD_LENGTH ? load_be64(old.data) : 0;
     if (recorded != 0 && recorded < number) {
-        revisit_at(edit, 0, event_id_decode_key(old.data + 8));
+        sweep_revisit_at(edit, 0, event_id_decode_key(old.data + 8));
         disk_batch_delete(edit->batch, LOG_META, key);
         edit->dropped_record = hash;
     }
@@ -222,7 +221,7 @@ int sweep_choose_stubs(struct store *store, const struct chunk_header *header, s
                           .edit = edit,
                           .header = header,
                           .is_recent = first_recent != 0 && ordinal >= first_recent,
-                          .now_ms = time_for_stubs(store->sweep),
+                          .now_ms = sweep_time_for_stubs(store->sweep),
                           .revisit_ms = UINT64_MAX};
     struct bytes body;
     *stubs_out = 0;
@@ -242,81 +241,7 @@ int sweep_choose_stubs(struct store *store, const struct chunk_header *header, s
         judge.revisit_ms = judge.now_ms + SWEEP_RETRY_MS;
     }
     if (judge.revisit_ms != UINT64_MAX) {
-        revisit_at(edit, judge.revisit_ms, chunk_id(header));
+        sweep_revisit_at(edit, judge.revisit_ms, chunk_id(header));
     }
     return result < 0 ? result : 0;
-}
-
-// --- Revisits ------------------------------------------------------------------------------------
-
-// The entry of a chunk that is not published yet stays in the list.
-static int revisit_chunks(struct store *store, const struct due_entry *entries, size_t count,
-                          uint64_t now_ms)
-{
-    struct sweep_edit *edit = &store->sweep->edit;
-    struct sweep_targets targets = {0};
-    for (size_t i = 0; i < count; i++) {
-        if (version_vector_covers(&edit->held, entries[i].chunk)) {
-            due_list_delete(edit->batch, DUE_REVISIT, entries[i]);
-            sweep_targets_add(&targets, entries[i].chunk, false);
-            edit->is_empty = false;
-        }
-    }
-    int err = sweep_edit_chunks(store, &targets);
-    if (err) {
-        return err;
-    }
-    for (size_t i = 0; i < targets.count; i++) {
-        struct event_id id = targets.items[i].id;
-        uint64_t damaged = version_vector_get(&edit->damaged, id.actor);
-        if (damaged != 0 && id.counter >= damaged) {
-            revisit_at(edit, now_ms + DAMAGE_RETRY_MS, id);
-        }
-    }
-    return sweep_edit_write(store);
-}
-
-// A walk goes on after the entries that it has deleted, and so passes each tombstone once.
-int sweep_step_revisits(struct store *store)
-{
-    struct sweep *sweep = store->sweep;
-    struct due_entry entries[SWEEP_STEP_CHUNKS];
-    uint64_t now_ms = time_for_stubs(sweep);
-    size_t count;
-    size_t due = 0;
-    if (atomic_exchange(&sweep->has_new_revisits, false)) {
-        sweep->revisit_ms = 0;
-    }
-    if (now_ms == 0 || (!sweep->is_revisiting && sweep->revisit_ms > now_ms)) {
-        return SWEEP_IDLE;
-    }
-    if (!sweep->is_revisiting) {
-        sweep->is_revisiting = true;
-        sweep->revisited = (struct due_entry){0};
-        sweep->revisit_ms = UINT64_MAX;
-    }
-    int result = due_list_read(store->log, DUE_REVISIT, sweep->revisited, SWEEP_STEP_CHUNKS,
-                               entries, &count);
-    if (result != 0) {
-        return result;
-    }
-    while (due < count && entries[due].time_ms <= now_ms) {
-        due++;
-    }
-    if (due == 0) {
-        if (count > 0 && entries[0].time_ms < sweep->revisit_ms) {
-            sweep->revisit_ms = entries[0].time_ms;
-        }
-        sweep->is_revisiting = false;
-        return sweep->revisit_ms > now_ms ? SWEEP_IDLE : 0;
-    }
-    result = sweep_edit_begin(store);
-    if (result == 0) {
-        result = revisit_chunks(store, entries, due, now_ms);
-    }
-    sweep_edit_end(store);
-    if (result == 0) {
-        sweep->revisited = entries[due - 1];
-    }
-    return result;
 }
