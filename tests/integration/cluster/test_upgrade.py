@@ -26,14 +26,14 @@ def stopped_member(folder):
 
 
 @test
-def a_new_cluster_has_format_4_at_every_member(folder):
+def a_new_cluster_has_format_5_at_every_member(folder):
     with Cluster(folder, 3) as cluster:
-        expect_equal(formats(*cluster.running()), [4, 4, 4], "formats")
-        expect("Format:    4\n" in cluster[2].weir("cluster", "status").stdout, "no format shown")
+        expect_equal(formats(*cluster.running()), [5, 5, 5], "formats")
+        expect("Format:    5\n" in cluster[2].weir("cluster", "status").stdout, "no format shown")
         expect(cluster[1].weir("cluster", "upgrade", status=None).status != 0, "nobody was asked")
-        expect("already has format 4" in upgrade(cluster[3]), "the upgrade did something")
+        expect("already has format 5" in upgrade(cluster[3]), "the upgrade did something")
         cluster[2].stop()
-        expect("already has format 4" in upgrade(cluster[3]), "the upgrade needs every member")
+        expect("already has format 5" in upgrade(cluster[3]), "the upgrade needs every member")
 
 
 @test
