@@ -230,10 +230,19 @@ void weir_leave(struct weir *weir, int64_t now_ns)
     }
 }
 
+// Silent addresses must leave repeats the time to come back to their first node.
+static uint32_t connect_timeout_ms(const struct weir *weir)
+{
+    uint32_t share_ms = REPEAT_PATIENCE_MS / (weir->roster.count + 1);
+    bool is_urgent =
+        weir->produces.doubts.count > 0 && !instant_reached(weir->produces.doubts.until, weir->now);
+    return is_urgent && share_ms < weir->connect_timeout_ms ? share_ms : weir->connect_timeout_ms;
+}
+
 static void begin_connect(struct weir *weir)
 {
     weir->want = WEIR_WANT_CONNECT;
-    weir->until = instant_add(weir->now, duration_ms(weir->connect_timeout_ms));
+    weir->until = instant_add(weir->now, duration_ms(connect_timeout_ms(weir)));
 }
 
 int weir_connected(struct weir *weir, int64_t now_ns)
@@ -252,7 +261,7 @@ int weir_connected(struct weir *weir, int64_t now_ns)
     struct core_config config = {
         .name = weir->name[0] ? weir->name : NULL,
         .token = bytes_of(weir->token, weir->has_token ? TOKEN_LENGTH : 0),
-        .hello_timeout_ms = weir->connect_timeout_ms,
+        .hello_timeout_ms = connect_timeout_ms(weir),
         .silence_ms = weir->silence_ms,
         .continues_on_gone = weir->continues_on_gone,
         .only_administers = weir->only_administers,
@@ -370,6 +379,8 @@ void weir_disconnected(struct weir *weir, int err, const char *text, int64_t now
     weir->want = WEIR_WANT_CLOSE; // nothing that is found out now matters
     struct duration lasted = {.ns = weir->is_ready ? weir->now.ns - weir->ready_at.ns : 0};
     bool was_good = !weir->is_refused && (weir->is_good || lasted.ns >= duration_ms(GOOD_MS).ns);
+    bool may_stay = weir->produces.doubts.count == 0 && err != ERR_TIMEOUT && !weir->is_leaving &&
+                    !weir->is_refused;
     tell_lost(weir, err, end_connection(weir, err));
     weir->is_ready = false;
     weir->is_good = false;
@@ -382,8 +393,10 @@ void weir_disconnected(struct weir *weir, int err, const char *text, int64_t now
         produces_end(&weir->produces, err, weir->reason.text);
         return;
     }
-    struct duration pause = token == TOKEN_REPLACED
-                                ? roster_stay(&weir->roster, was_good)
+    // The node that may have the produces settles them by itself, or refuses at once.
+    bool begins_repeats = may_stay && weir->produces.doubts.count > 0 && token == TOKEN_UNINVOLVED;
+    struct duration pause = token == TOKEN_REPLACED || begins_repeats
+                                ? roster_stay(&weir->roster, was_good || begins_repeats)
                                 : roster_lost(&weir->roster, was_good && token != TOKEN_UNKNOWN);
     if (weir->produces.doubts.count > 0 && pause.ns > duration_ms(REPEAT_PAUSE_MS_MAX).ns) {
         pause = duration_ms(REPEAT_PAUSE_MS_MAX);

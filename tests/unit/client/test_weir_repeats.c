@@ -30,6 +30,13 @@ static void move_to(struct scripted_cluster *cluster, const char *address)
     cluster_greet(cluster, address);
 }
 
+static void kill_a(struct scripted_cluster *cluster)
+{
+    cluster_lose(cluster);
+    ck_assert_str_eq(weir_address(cluster->weir), "a:1");
+    weir_disconnected(cluster->weir, WEIR_ERR_CLOSED, "refused", cluster->now);
+}
+
 static struct request send_one(struct scripted_cluster *cluster)
 {
     cluster_produce(cluster, "/a");
@@ -94,7 +101,7 @@ START_TEST(a_pipeline_is_repeated_in_order_before_new_produces)
     open_at_a(&cluster, false);
     const struct request sent[] = {send_one(&cluster), send_one(&cluster)};
     cluster.now += duration_ms(700).ns;
-    cluster_lose(&cluster);
+    kill_a(&cluster);
     cluster_produce(&cluster, "/later");
     move_to(&cluster, "b:2");
     struct request repeats[2];
@@ -121,13 +128,57 @@ START_TEST(a_pipeline_is_repeated_in_order_before_new_produces)
 }
 END_TEST
 
+START_TEST(the_first_repeat_goes_to_the_same_node_unless_that_was_silent)
+{
+    for (size_t is_silent = 0; is_silent < 2; is_silent++) {
+        struct scripted_cluster cluster;
+        open_at_a(&cluster, false);
+        struct request original = send_one(&cluster);
+        weir_disconnected(cluster.weir, is_silent ? WEIR_ERR_TIMEOUT : WEIR_ERR_CLOSED, "lost",
+                          cluster.now);
+        move_to(&cluster, is_silent ? "b:2" : "a:1");
+        struct request repeat = cluster_take(&cluster, REQUEST_PRODUCE);
+        expect_repeat(&repeat, &original);
+        cluster_lose(&cluster);
+        move_to(&cluster, is_silent ? "a:1" : "b:2");
+        cluster_deinit(&cluster);
+    }
+}
+END_TEST
+
+START_TEST(silent_addresses_leave_time_to_ask_a_node_that_restarts)
+{
+    static const char *const addresses[] = {"a:1", "b:2", "c:3", "d:4", "e:5"};
+    const struct weir_options options = {
+        .size = sizeof options, .addresses = addresses, .addresses_count = 5};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster.features |= FEATURE_ONCE;
+    cluster_greet(&cluster, "a:1");
+    struct request original = send_one(&cluster);
+    kill_a(&cluster);
+    for (size_t i = 1; i < 5; i++) {
+        ck_assert_str_eq(weir_address(cluster.weir), addresses[i]);
+        if (i % 2 == 0) {
+            cluster_connect(&cluster, addresses[i]); // a frozen node still accepts
+        }
+        weir_tick(cluster.weir, cluster.now = weir_deadline(cluster.weir));
+        close_as_wanted(&cluster);
+    }
+    move_to(&cluster, "a:1");
+    struct request repeat = cluster_take(&cluster, REQUEST_PRODUCE);
+    expect_repeat(&repeat, &original);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(a_refused_repeat_ends_as_unknown)
 {
     for (size_t i = 0; i < 2; i++) {
         struct scripted_cluster cluster;
         open_at_a(&cluster, false);
         send_one(&cluster);
-        cluster_lose(&cluster);
+        kill_a(&cluster);
         move_to(&cluster, "b:2");
         if (i == 0) {
             refuse_and_close(&cluster, WIRE_UNSETTLED);
@@ -145,7 +196,7 @@ START_TEST(a_repeat_without_an_answer_ends_as_unknown_after_ten_seconds)
     struct scripted_cluster cluster;
     open_at_a(&cluster, false);
     send_one(&cluster);
-    cluster_lose(&cluster);
+    kill_a(&cluster);
     int64_t limit = cluster.now + duration_ms(REPEAT_PATIENCE_MS).ns;
     move_to(&cluster, "b:2");
     cluster_take(&cluster, REQUEST_PRODUCE);
@@ -163,7 +214,7 @@ START_TEST(a_node_without_tags_gets_no_repeat)
     struct scripted_cluster cluster;
     open_at_a(&cluster, false);
     send_one(&cluster);
-    cluster_lose(&cluster);
+    kill_a(&cluster);
     cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
     cluster.features &= ~(uint32_t)FEATURE_ONCE;
     cluster_connect(&cluster, "b:2");
@@ -179,7 +230,7 @@ START_TEST(with_repeats_an_unsettled_produce_is_sent_as_a_new_one)
     struct scripted_cluster cluster;
     open_at_a(&cluster, true);
     struct request original = send_one(&cluster);
-    cluster_lose(&cluster);
+    kill_a(&cluster);
     move_to(&cluster, "b:2");
     refuse_and_close(&cluster, WIRE_UNSETTLED);
     move_to(&cluster, "a:1");
@@ -200,7 +251,7 @@ START_TEST(a_timeout_shortens_the_repeats)
     const struct weir_produce_options options = {.size = sizeof options, .timeout_ms = 1000};
     ck_assert_int_eq(weir_produce(cluster.weir, &draft, 1, &options, NULL), 0);
     cluster_take(&cluster, REQUEST_PRODUCE);
-    cluster_lose(&cluster);
+    kill_a(&cluster);
     move_to(&cluster, "b:2");
     cluster_take(&cluster, REQUEST_PRODUCE);
     weir_tick(cluster.weir, cluster.now += duration_ms(1000).ns);
@@ -217,7 +268,7 @@ START_TEST(after_a_long_outage_a_stream_still_asks_the_first_node)
         struct scripted_cluster cluster;
         open_at_a(&cluster, true);
         struct request original = send_one(&cluster);
-        cluster_lose(&cluster);
+        kill_a(&cluster);
         cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED);
         cluster.now += duration_ms(3 * REPEAT_PATIENCE_MS).ns;
         cluster.node = 'b';
@@ -257,7 +308,7 @@ START_TEST(a_worker_attaches_only_when_the_repeats_are_over)
     ck_assert_int_eq(weir_attach(cluster.weir, &options, &subscription), 0);
     cluster_take(&cluster, REQUEST_ATTACH);
     send_one(&cluster);
-    cluster_lose(&cluster);
+    kill_a(&cluster);
     move_to(&cluster, "b:2");
     struct request repeat = cluster_take(&cluster, REQUEST_PRODUCE);
     ck_assert(!cluster_has_request(&cluster));
@@ -275,6 +326,8 @@ int main(void)
     Suite *suite = suite_create("client/weir_repeats");
     suite_add(suite, a_lane_serves_one_produce_at_a_time_and_one_connection);
     suite_add(suite, a_pipeline_is_repeated_in_order_before_new_produces);
+    suite_add(suite, the_first_repeat_goes_to_the_same_node_unless_that_was_silent);
+    suite_add(suite, silent_addresses_leave_time_to_ask_a_node_that_restarts);
     suite_add(suite, a_refused_repeat_ends_as_unknown);
     suite_add(suite, a_repeat_without_an_answer_ends_as_unknown_after_ten_seconds);
     suite_add(suite, a_node_without_tags_gets_no_repeat);
