@@ -189,17 +189,6 @@ static void assert_same_shown(const struct peer_shown *a, const struct peer_show
     assert_same_text(a->vectors, b->vectors);
 }
 
-static void assert_same_of_series(const struct peer_message *a, const struct peer_message *b)
-{
-    if (a->kind == PEER_VOTING) {
-        assert_same_voting(&a->voting, &b->voting);
-    } else if (a->kind == PEER_NUMBERED) {
-        assert_same_numbered(&a->numbered, &b->numbered);
-    } else {
-        assert_same_judged(&a->judged, &b->judged);
-    }
-}
-
 static void assert_same_of_tags(const struct peer_message *a, const struct peer_message *b)
 {
     if (a->kind == PEER_TAG) {
@@ -212,6 +201,21 @@ static void assert_same_of_tags(const struct peer_message *a, const struct peer_
     ck_assert_uint_eq(a->tag_answer.token, b->tag_answer.token);
     ck_assert_int_eq(a->tag_answer.verdict, b->tag_answer.verdict);
     ck_assert_int_eq(event_id_compare(a->tag_answer.first, b->tag_answer.first), 0);
+}
+
+static void assert_same_of_writes(const struct peer_message *a, const struct peer_message *b)
+{
+    if (a->kind == PEER_VOTING) {
+        assert_same_voting(&a->voting, &b->voting);
+    } else if (a->kind == PEER_NUMBERED) {
+        assert_same_numbered(&a->numbered, &b->numbered);
+    } else if (a->kind == PEER_JUDGED) {
+        assert_same_judged(&a->judged, &b->judged);
+    } else if (a->kind == PEER_POLICIES) {
+        assert_same_policies(&a->policies, &b->policies);
+    } else {
+        assert_same_of_tags(a, b);
+    }
 }
 
 void assert_same_peer(const struct peer_message *a, const struct peer_message *b)
@@ -271,14 +275,10 @@ void assert_same_peer(const struct peer_message *a, const struct peer_message *b
     case PEER_VOTING:
     case PEER_NUMBERED:
     case PEER_JUDGED:
-        assert_same_of_series(a, b);
-        return;
     case PEER_POLICIES:
-        assert_same_policies(&a->policies, &b->policies);
-        return;
     case PEER_TAG:
     case PEER_TAG_ANSWER:
-        assert_same_of_tags(a, b);
+        assert_same_of_writes(a, b);
         return;
     case PEER_SHOWN:
         assert_same_shown(&a->shown, &b->shown);

@@ -456,6 +456,8 @@ static void sample_other(struct sample *sample, struct request *request_out)
             .name = bytes_of_text("mail"),
             .ids = ranges(sample), // the codec takes any bytes
         };
+    } else if (request_out->kind == REQUEST_PAGE) {
+        sample_page(sample, &request_out->page);
     } else if (request_out->kind == REQUEST_ERASE) {
         request_out->erase = (struct request_erase){event_id(sample), number32(sample)};
     } else if (request_out->kind == REQUEST_TIMERS) {
@@ -533,8 +535,6 @@ static void sample_fields(struct sample *sample, struct request *request_out)
         sample_version(sample, &request_out->version);
         return;
     case REQUEST_PAGE:
-        sample_page(sample, &request_out->page);
-        return;
     case REQUEST_STRAND:
     case REQUEST_ACCESS:
     case REQUEST_REMOVE:

@@ -284,17 +284,6 @@ static void sample_forward(struct sample *sample, struct peer_forward *forward)
     forward->message = text(sample, 70000);
 }
 
-static void sample_of_series(struct sample *sample, struct peer_message *message_out)
-{
-    if (message_out->kind == PEER_VOTING) {
-        sample_voting(sample, &message_out->voting);
-    } else if (message_out->kind == PEER_NUMBERED) {
-        sample_numbered(sample, &message_out->numbered);
-    } else {
-        sample_judged(sample, &message_out->judged);
-    }
-}
-
 static void sample_of_tags(struct sample *sample, struct peer_message *message_out)
 {
     if (message_out->kind == PEER_TAG) {
@@ -312,6 +301,21 @@ static void sample_of_tags(struct sample *sample, struct peer_message *message_o
     if (answer->verdict == TAG_FOUND) {
         answer->first.counter = 1 + number(sample, 60);
         answer->first.actor = (uint16_t)(1 + number(sample, 15));
+    }
+}
+
+static void sample_of_writes(struct sample *sample, struct peer_message *message_out)
+{
+    if (message_out->kind == PEER_VOTING) {
+        sample_voting(sample, &message_out->voting);
+    } else if (message_out->kind == PEER_NUMBERED) {
+        sample_numbered(sample, &message_out->numbered);
+    } else if (message_out->kind == PEER_JUDGED) {
+        sample_judged(sample, &message_out->judged);
+    } else if (message_out->kind == PEER_POLICIES) {
+        sample_policies(sample, &message_out->policies);
+    } else {
+        sample_of_tags(sample, message_out);
     }
 }
 
@@ -370,14 +374,10 @@ void sample_peer(struct sample *sample, enum peer_message_kind kind,
     case PEER_VOTING:
     case PEER_NUMBERED:
     case PEER_JUDGED:
-        sample_of_series(sample, message_out);
-        return;
     case PEER_POLICIES:
-        sample_policies(sample, &message_out->policies);
-        return;
     case PEER_TAG:
     case PEER_TAG_ANSWER:
-        sample_of_tags(sample, message_out);
+        sample_of_writes(sample, message_out);
         return;
     case PEER_SHOWN:
         message_out->shown.asks = number(sample, 1) != 0;
