@@ -30,6 +30,7 @@ enum { LOG_FORMAT = 1 };
 #define META_TOTALS "totals"
 #define META_SWEPT "swept" // the part of the totals that the sweep has taken
 #define META_SCRUB "scrub"
+#define META_TAGS "tags"
 #define META_BORN "born" // when the log was made, in ms since 1970; older versions wrote none
 #define META_GIVEN_UP "given up" // the index may know events that were given up since
 #define META_DROPPED "dropped"   // a range in which deleted chunks may have come back (mend.c)

@@ -27,9 +27,9 @@ enum { UNUSED_TABLE_BYTES_MAX = 64 * 1024 };
 
 static bool is_key_of_every_log(struct bytes key)
 {
-    static const char *const KEYS[] = {META_FORMAT,     META_LEASE,        META_CLEAN,
-                                       META_TOTALS,     META_SCRUB,        META_BORN,
-                                       PROMISES_RECORD, META_ACCESS_COPIED};
+    static const char *const KEYS[] = {META_FORMAT,     META_LEASE,         META_CLEAN,
+                                       META_TOTALS,     META_SCRUB,         META_BORN,
+                                       PROMISES_RECORD, META_ACCESS_COPIED, META_TAGS};
     for (size_t i = 0; i < sizeof KEYS / sizeof KEYS[0]; i++) {
         if (bytes_equal(key, bytes_of_text(KEYS[i]))) {
             return true;

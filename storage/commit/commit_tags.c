@@ -11,7 +11,6 @@
 #include "proto/base/code_probe.h"
 #include "storage/commit/commit.h"
 
-#define META_TAGS "tags"
 #define META_TAG_PAGE "tags/"
 
 enum {
