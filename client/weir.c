@@ -594,7 +594,10 @@ void weir_tick(struct weir *weir, int64_t now_ns)
 {
     weir->now.ns = now_ns;
     if (produces_check_time(&weir->produces, weir->now)) {
-        weir_drop(weir, ERR_TIMEOUT, "the node has not answered a produce within its time limit");
+        weir_drop(weir, ERR_TIMEOUT,
+                  weir->produces.doubts.are_final
+                      ? "the node that may have stored the events has stayed out of reach"
+                      : "the node has not answered a produce within its time limit");
     }
     if (weir->want == WEIR_WANT_TIME && instant_reached(weir->until, weir->now)) {
         begin_connect(weir);

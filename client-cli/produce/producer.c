@@ -24,6 +24,8 @@ enum { IMPORT_SILENCE_MS = 3600000 };
 
 enum { START_REPORT_MS = 5000 }; // between two reports of why the first events are refused
 
+enum { ONE_COPY_REPORT_MS = 2000 };
+
 enum { VERSION_WAIT_MS = 100 }; // for an answer that was asked for before the produce
 
 enum { PLAIN_BYTES_MAX = 256 * 1024 }; // a backlog that is too short for a refusal
@@ -265,12 +267,18 @@ static void note_late(struct producer *producer, const struct weir_produced *pro
     producer->late.count += produced->count;
 }
 
+// A stream says it again for each outage, but not for each stumble of a member.
 static void note_one_copy(struct producer *producer, const struct weir_produced *produced)
 {
-    if (produced->has_one_copy && !producer->has_said_one_copy && !producer->options->is_quiet) {
+    if (!produced->has_one_copy) {
+        producer->has_said_one_copy =
+            producer->has_said_one_copy && !instant_reached(producer->one_copy_due, clock_now());
+    } else if (!producer->has_said_one_copy && !producer->options->is_quiet) {
         producer->has_said_one_copy = true;
+        producer->one_copy_due = clock_after_ms(ONE_COPY_REPORT_MS);
         progress_clear(&producer->progress);
-        cli_say("stored on one node only so far, because no nearby member is keeping up");
+        cli_say("stored on one node only so far: no other member is near, upgraded and keeping "
+                "up; --replicas 2 waits for one");
     }
 }
 
@@ -322,7 +330,8 @@ static int on_stored(struct producer *producer, const struct weir_produced *prod
     producer->is_repeat = produced->is_repeat;
     producer->first = produced->first;
     struct produced_style style = {.is_json = producer->options->format == FORMAT_JSON,
-                                   .shows_nodes = producer->options->replicas > 0,
+                                   .shows_nodes =
+                                       producer->options->replicas > 0 || produced->has_one_copy,
                                    .is_timer = producer_sets_timers(producer->options)};
     return producer->prints_ids ? produced_text_append(&producer->output, produced, style) : 0;
 }
@@ -378,8 +387,8 @@ static int flush(struct producer *producer)
 static void say_unknown(uint64_t unknown)
 {
     if (unknown > 0) {
-        cli_say("no answer came for %" PRIu64 " event%s: they may or may not be stored", unknown,
-                unknown == 1 ? "" : "s");
+        cli_say("no answer came for %" PRIu64 " %s may or may not be stored", unknown,
+                unknown == 1 ? "event: it" : "events: they");
     }
 }
 
@@ -647,8 +656,9 @@ int producer_finish(struct producer *producer)
             say_unknown(producer->unknown);
         }
         if (options->is_local) {
-            cli_say("the same command can be repeated safely at the same node");
-        } else if (!options->is_stream && producer_has_conditions(options)) {
+            cli_say("the same command can be repeated safely at the same node, and at others once "
+                    "they have its events");
+        } else if (!options->is_stream) {
             cli_say("%s", options->key ? "the same command can be repeated safely"
                                        : "with --key, such a produce can be repeated safely");
         }

@@ -88,16 +88,17 @@ struct producer {
     struct line_range lines;   // of the next events; the caller sets it
     struct doubled_lines doubled;
     bool has_said_one_copy;
-    struct weir_id last;   // of the last event that was acknowledged
-    bool has_moved;        // the acknowledged events have several actors
-    struct copies *copies; // that hear of results; NULL: none
-    bool is_mixed;         // plain events went to a numbered namespace
-    bool has_remarked;     // that something is not ordered after its parent
-    bool has_warned;       // that timers will be late
-    int status;            // of the first thing that went wrong, or 0
-    struct reason said;    // of what was refused last
-    uint64_t plain_bytes;  // of an import, since the last event that went alone
-    bool is_alone;         // a numbered event of an import is in flight, and nothing may follow
+    struct instant one_copy_due; // from then on, two copies end the outage that was reported
+    struct weir_id last;         // of the last event that was acknowledged
+    bool has_moved;              // the acknowledged events have several actors
+    struct copies *copies;       // that hear of results; NULL: none
+    bool is_mixed;               // plain events went to a numbered namespace
+    bool has_remarked;           // that something is not ordered after its parent
+    bool has_warned;             // that timers will be late
+    int status;                  // of the first thing that went wrong, or 0
+    struct reason said;          // of what was refused last
+    uint64_t plain_bytes;        // of an import, since the last event that went alone
+    bool is_alone; // a numbered event of an import is in flight, and nothing may follow
     struct sequences sequences;
     struct flight flight;        // only with replicas
     uint64_t acknowledged_later; // those of `acknowledged` that came after a refused event

@@ -1,7 +1,9 @@
 #!/usr/bin/env python3
 """By default, a plain produce is acknowledged when two nodes have it."""
 
+import json
 import os
+from subprocess import PIPE
 
 from harness.cluster import Cluster
 from harness.http_requests import post
@@ -48,6 +50,28 @@ def a_silent_cut_refuses_nothing_and_the_answers_tell_of_it(folder):
         expect(not remarks_on_one_copy(cluster[1], "--replicas", "1"), "a remark on what was asked")
         cluster.proxy.heal()
         wait_for_two_copies(cluster[1])
+
+
+@test
+def a_stream_tells_of_each_outage(folder):
+    with Cluster(folder, 2) as cluster:
+        stream = cluster[1].weir_start("produce", "-n", "/a", "--lines", "-", "-ojson", stdin=PIPE)
+
+        def has_one_copy():
+            count = len(stream.stdout.lines())
+            stream.popen.stdin.write(b"x\n")
+            stream.stdout.wait_lines(count + 1)
+            return json.loads(stream.stdout.lines()[-1]).get("nodes") == 1
+
+        def is_told_twice():
+            wait_for_two_copies(cluster[1])
+            wait_until(lambda: not has_one_copy(), "a line has two copies")
+            cluster.proxy.rule(1, 2, stopped=True)
+            wait_until(has_one_copy, "a line has one copy")
+            cluster.proxy.heal()
+            return stream.stderr.text().count(ONE_COPY) >= 2
+
+        wait_until(is_told_twice, "the stream tells of a second outage", 60)
 
 
 @test
