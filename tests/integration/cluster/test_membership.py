@@ -14,7 +14,7 @@ from harness.weir_test import event_key, expect, expect_equal, main, test, wait_
 from harness.wire import Closed, Connection, pack
 
 P_HELLO, P_PROOF, P_NOTE, P_REFUSE = 96, 97, 98, 108
-ABILITIES = 0x2FBF7  # those that every member must have
+ABILITIES = 0x6FBF7  # those that every member of a new cluster must have
 REFUSED_COUNTER = 9
 
 

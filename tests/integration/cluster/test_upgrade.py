@@ -76,13 +76,13 @@ def a_directory_with_a_later_format_is_refused(folder):
 
 
 @test
-def exported_events_begin_a_cluster_of_format_4(folder):
+def exported_events_begin_a_cluster_of_format_5(folder):
     node, new = stopped_member(os.path.join(folder, "node")).start(), Member(folder)
     export = os.path.join(folder, "export")
     node.weir("export", export)
     run_weir("import", export, "--data-dir", new.data, env={"PATH": os.path.dirname(SERVER)})
     wait_until(new.start_with().may_produce, "a cluster is founded")
-    expect_equal(formats(new), [4], "format")
+    expect_equal(formats(new), [5], "format")
 
 
 if __name__ == "__main__":

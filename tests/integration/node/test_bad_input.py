@@ -82,7 +82,7 @@ def unknown_messages_are_answered_and_the_connection_lives(folder):
 def later_versions_may_add_elements(folder):
     server = Server(folder)
     with Connection(server) as connection:
-        reply = connection.ask(wire.PING, "new", {1: [2]}, None)
+        reply = connection.ask(wire.PING, bytes(26), "new", {1: [2]}, None)
         expect_equal(reply[0], wire.R_PONG, "reply")
         connection.expect_alive()
     check_unharmed(server, 0)
