@@ -498,10 +498,15 @@ static int head_below(struct store *store, struct disk_iterator *strands, uint64
     return strand_chunk_hash(store, end->actor, place.first, &place, &end->hash);
 }
 
+struct cuts {
+    bool has_any;
+    bool has_own;
+};
+
 // A strand whose end the cluster does not want here any more: see proto/model/cut_record.h. One
 // that cannot be cut stays as it is.
 static int recover_cut(struct store *store, struct disk_iterator *strands, uint16_t actor,
-                       bool *has_cut_out)
+                       struct cuts *cuts)
 {
     uint8_t bytes[RECORD_PREFIX_LENGTH + CUT_RECORD_KEY_BYTES] = META_RECORD CUT_RECORD_KEY;
     struct bytes key = bytes_of(bytes, sizeof bytes);
@@ -526,7 +531,8 @@ static int recover_cut(struct store *store, struct disk_iterator *strands, uint1
             // They are stored again. On a branch, the old ones name ids of the other history.
             result = gone_delete_after(store, (struct event_id){counter, actor});
         }
-        *has_cut_out |= result == 0;
+        cuts->has_any |= result == 0;
+        cuts->has_own |= result == 0 && actor == store->config.actor;
         disk_batch_put(batch, LOG_META, bytes_of_text(META_GIVEN_UP), bytes_of_text("1"));
     }
     if (result == 0) {
@@ -537,7 +543,7 @@ static int recover_cut(struct store *store, struct disk_iterator *strands, uint1
     return result == ERR_CORRUPT ? 0 : result;
 }
 
-static int recover_cuts(struct store *store, bool *has_cut_out)
+static int recover_cuts(struct store *store, struct cuts *cuts)
 {
     struct disk_iterator *strands;
     int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
@@ -545,7 +551,7 @@ static int recover_cuts(struct store *store, bool *has_cut_out)
         return result;
     }
     for (size_t i = 0; i < store->commit->heads.count && result == 0; i++) {
-        result = recover_cut(store, strands, store->commit->heads.entries[i].actor, has_cut_out);
+        result = recover_cut(store, strands, store->commit->heads.entries[i].actor, cuts);
     }
     disk_iterator_close(strands);
     return result;
@@ -699,15 +705,14 @@ static int recover_given_up(struct store *store, bool *lost_out)
 }
 
 static int recover_strands(struct store *store, struct store_recovery *recovery, bool *lost_out,
-                           struct reason *reason)
+                           struct cuts *cuts, struct reason *reason)
 {
-    bool has_cut = false;
     int result = store->config.has_lost_log ? recover_torn_sweeps(store) : 0;
     if (result == 0) {
         result = recover_meta(store, recovery);
     }
     if (result == 0) {
-        result = recover_cuts(store, &has_cut);
+        result = recover_cuts(store, cuts);
     }
     recovery->was_clean &= !store->config.has_lost_log; // the tables may be older than the last run
     if (result == 0 && !recovery->was_clean) {
@@ -721,20 +726,20 @@ static int recover_strands(struct store *store, struct store_recovery *recovery,
     if (*lost_out) {
         damage_clear(&store->damage); // what the walk met is cut off
     }
-    *lost_out |= has_cut;
     return result;
 }
 
 int store_recover(struct store *store, struct store_recovery *recovery, bool *lost_out,
                   struct reason *reason)
 {
+    struct cuts cuts = {0};
     *lost_out = false;
     int result = recover_format(store, reason);
     if (result == 0 && store->config.is_read_only) {
         return recover_to_read(store, recovery, reason);
     }
     if (result == 0) {
-        result = recover_strands(store, recovery, lost_out, reason);
+        result = recover_strands(store, recovery, lost_out, &cuts, reason);
     }
     if (result == 0) {
         result = recover_clock(store);
@@ -745,7 +750,8 @@ int store_recover(struct store *store, struct store_recovery *recovery, bool *lo
     if (result == 0) {
         result = scrub_load(store);
     }
-    result = result ? result : commit_recover_tags(store, *lost_out);
+    result = result ? result : commit_recover_tags(store, *lost_out || cuts.has_own);
+    *lost_out |= cuts.has_any;
     if (result == 0) {
         struct disk_batch *batch = store->commit->batch;
         batch_put_u64(batch, META_FORMAT, LOG_FORMAT);

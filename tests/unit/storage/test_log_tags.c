@@ -1,5 +1,6 @@
 // The commit stores one attempt of each tagged produce, or says that it cannot know.
 
+#include "proto/model/cut_record.h"
 #include "proto/model/event.h"
 #include "storage/commit/lane_table.h"
 #include "tests/unit/check_main.h"
@@ -163,6 +164,27 @@ START_TEST(a_run_without_tags_and_a_copy_forget_everything)
 }
 END_TEST
 
+START_TEST(a_start_forgets_only_if_it_cuts_the_own_strand)
+{
+    for (uint16_t actor = 1; actor <= 2; actor++) {
+        uint8_t key[CUT_RECORD_KEY_BYTES] = CUT_RECORD_KEY;
+        const uint8_t counter[CUT_RECORD_VALUE_BYTES] = {0};
+        const struct append_record cut = {bytes_of(key, sizeof key),
+                                          bytes_of(counter, sizeof counter)};
+        struct append append = {.kind = APPEND_RECORDS, .records = &cut, .records_count = 1};
+        start(0);
+        flood(1, 1);
+        fixture_replicate(&fixture, 0, 1);
+        store_be16(key + sizeof key - 2, actor);
+        ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+        crash_and_start(1);
+        ck_assert_int_eq(PRODUCE(.lane = 1, .first = 1, .number = 2),
+                         actor == 1 ? STORE_FORGOTTEN : STORE_REPEATED);
+        finish();
+    }
+}
+END_TEST
+
 // More lanes than the table holds, with attempts in order and crashes between them.
 START_TEST(no_produce_is_stored_twice)
 {
@@ -211,6 +233,7 @@ int main(void)
     suite_add(suite, a_dropped_lane_is_unknown_but_a_later_one_is_not);
     suite_add(suite, new_lanes_cannot_drop_one_that_shuts_an_attempt_out);
     suite_add(suite, a_run_without_tags_and_a_copy_forget_everything);
+    suite_add(suite, a_start_forgets_only_if_it_cuts_the_own_strand);
     suite_add(suite, no_produce_is_stored_twice);
     return check_main(suite);
 }
