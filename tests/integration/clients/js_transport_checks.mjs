@@ -256,17 +256,20 @@ const checks = {
     if (mode === "fetch") { // it hides its sockets
       return;
     }
-    const silent = net.createServer(), stop = new AbortController(), failures = [];
-    const note = ({ error }) => failures.push(error.name);
-    subscribe("undici:client:connectError", note);
+    // Without a time limit, only the end of the search can close the socket.
+    const symbol = Symbol.for(`undici.globalDispatcher.${parseInt(process.versions.undici) >= 8 ? 2 : 1}`);
+    const before = globalThis[symbol];
+    globalThis[symbol] = new before.constructor({ connect: { timeout: 0 } });
+    cleanups.push(() => {
+      globalThis[symbol] = before;
+    });
+    const silent = net.createServer(), stop = new AbortController();
     const weir = new Weir([await imitateCutOff(), await listen(silent, "https")]);
     const reading = weir.consume("/a", { follow: true, signal: stop.signal }).toArray();
     const [socket] = await once(silent, "connection");
     stop.abort();
     await assert.rejects(reading, { name: "AbortError" });
     await once(socket.resume(), "close");
-    unsubscribe("undici:client:connectError", note);
-    assert.deepEqual(new Set(failures), new Set(["AbortError"]));
   },
 };
 
