@@ -120,7 +120,8 @@ uint32_t once_check_key_answer(struct world *world, uint32_t number,
 
 // --- Attempts ----------------------------------------------------------------------------------
 
-void once_note_attempt(struct world *world, uint32_t number, unsigned machine)
+void once_note_attempt(struct world *world, uint32_t number, unsigned machine,
+                       const struct produce_tag *tag)
 {
     struct history_produce *produce = &world->history.produces[number];
     struct history_produce sent = {.machine = (uint16_t)machine};
@@ -132,6 +133,7 @@ void once_note_attempt(struct world *world, uint32_t number, unsigned machine)
         .disk_life = world->machines[machine]->disk_life,
         .lost_disks = machines_lost_disks(world),
         .same_key = find_same_key(world->machines[machine], number, false),
+        .asks_all = lane_attempt_is_repeat(&tag->attempt) && tag->nodes_count == 0,
         .sent_ns = sent.sent_ns,
         .causes = sent.causes,
     };
@@ -165,6 +167,11 @@ void once_judge_double(struct world *world, uint32_t number, const struct machin
         const struct history_attempt *attempt = &produce->attempts[i];
         if (world->health.machines[attempt->machine].lied_ns > attempt->sent_ns) {
             exception_end_run(world, EXCEPTION_TAG_LOST);
+            return;
+        }
+        if (attempt->asks_all && attempt->sent_ns <= produce->stored_ns &&
+            world->health.machines[writer->index].joined_ns > produce->stored_ns) {
+            exception_end_run(world, EXCEPTION_TAG_AT_NEWCOMER);
             return;
         }
     }

@@ -10,7 +10,8 @@ struct machine;
 struct world;
 
 // An attempt of this produce is being sent to the machine.
-void once_note_attempt(struct world *world, uint32_t number, unsigned machine);
+void once_note_attempt(struct world *world, uint32_t number, unsigned machine,
+                       const struct produce_tag *tag);
 
 // The machine has stored the first event of a produce with attempts. From now on, the produce
 // counts as sent to that machine.

@@ -27,6 +27,7 @@ enum exception {
     EXCEPTION_EFFECT_STORED_AGAIN,
     EXCEPTION_TIMER_ENDED_IN_LOSS,
     EXCEPTION_TAG_LOST,
+    EXCEPTION_TAG_AT_NEWCOMER,
     // Needless notices to readers. If several explain a notice, the earlier ones are counted.
     EXCEPTION_NOTICE_POLICY,
     EXCEPTION_NOTICE_RM_BOUND,

@@ -69,7 +69,7 @@ void health_observe(const struct machine *machine)
     const int64_t now_ns = world->schedule.now.ns;
     struct machine_health *health = &world->health.machines[machine->index];
     health->may_forget |= machine->disk_life > 0 || machine->may_have_lost || machine->is_rotten ||
-                          machine->has_found_loss ||
+                          machine->has_found_loss || machine->has_failed_read ||
                           (health->actor != 0 && health->actor != machine->identity.actor);
     health->actor = machine->identity.actor;
     health->stalled_ns = MAX(MAX(health->stalled_ns, machine->frozen_until.ns),
@@ -81,6 +81,9 @@ void health_observe(const struct machine *machine)
         return;
     }
     health->sick_ns = is_sick(machine) ? now_ns : health->sick_ns;
+    if (health->joined_ns == 0 && atomic_load(&machine->node->view.may_produce)) {
+        health->joined_ns = now_ns;
+    }
     uint32_t members = atomic_load(&machine->node->view.members);
     health->alone_ns = members <= 1 ? now_ns : health->alone_ns;
     health->miscounted_ns = members != world->machines_count ? now_ns : health->miscounted_ns;

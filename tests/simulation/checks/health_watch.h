@@ -18,8 +18,10 @@ struct machine_health {
     int64_t lied_ns;  // it started with a disk that had lost synced writes, and was not told so
     int64_t heard_ns; // the bytes of some other machine could reach it
     int64_t apart_ns[HOSTS_WITH_PATHS_MAX]; // it had no sound link to that machine
+    int64_t joined_ns;                      // the first time at which it took produces
     uint16_t actor;
-    bool may_forget; // its disk was lost, copied or cut, or its events got another actor
+    bool
+        may_forget; // its disk was lost, copied, cut or unreadable, or its events got another actor
 };
 
 // Zero-initialised is empty. Large clusters are not watched.

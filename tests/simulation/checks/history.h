@@ -137,6 +137,7 @@ struct history_attempt {
     uint32_t disk_life;
     uint32_t lost_disks;
     uint32_t same_key; // another produce with its local key that the machine had, or UINT32_MAX
+    bool asks_all;     // a repeat that names no node
     int64_t sent_ns;
     struct version_vector causes;
 };

@@ -139,7 +139,7 @@ static void send_attempt(struct producer *producer, struct outstanding *outstand
         choose_delivery(producer, outstanding->is_in_doubt);
     }
     if (producer->stragglers || local_key != 0) {
-        once_note_attempt(world, outstanding->number, producer->machine);
+        once_note_attempt(world, outstanding->number, producer->machine, &outstanding->request.tag);
     }
     struct request request = {.kind = REQUEST_PRODUCE,
                               .id = PRODUCE_REQUEST_ID_FIRST + outstanding->number,

@@ -1,5 +1,5 @@
 // A node refuses a late attempt only while it remembers the lane. So the attempts for a machine
-// that may have forgotten its lanes are dropped (docs/internals/simulation.md, "Tags").
+// that may have forgotten its lanes are dropped.
 #include "tests/simulation/clients/stragglers.h"
 
 #include <inttypes.h>

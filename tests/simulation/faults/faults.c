@@ -173,6 +173,7 @@ static void fault_disk(struct faults *faults)
         uint64_t times = 1 + random_below(&world->random, 3);
         bool is_sticky = world_chance(world, 50);
         disk_medium_fail(machine->log_medium, fault, times, is_sticky);
+        machine->has_failed_read |= fault == DISK_FAULT_READ;
         machine->crashes_again = fault != DISK_FAULT_READ && world_chance(world, 40);
     }
 }

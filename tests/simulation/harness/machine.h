@@ -39,6 +39,7 @@ struct machine {
     struct instant full_until;          // if so
     struct version_vector held_earlier; // the most that it held at the end of any earlier life
     bool may_have_lost;   // its disk was damaged or went back: less may be found than was there
+    bool has_failed_read; // or will: a node that cannot read its lanes forgets them
     bool is_rotten;       // chunks of it are damaged
     bool was_new_at_tear; // it was a newcomer when a member lost the end of a series
     bool has_lost_events; // with its disk: those that were acknowledged for it alone
