@@ -83,7 +83,8 @@ func (c *call) left() time.Duration {
 func (c *call) limits() limits {
 	silence := max(c.silence, c.raised)
 	if c.tag.isRepeat() {
-		silence = min(silence, max(c.left(), minRepeatTime))
+		share := c.left() / time.Duration(len(c.client.nodes)) // silent nodes must not use it all
+		silence = min(silence, max(share, minRepeatTime))
 	}
 	l := uniformLimits(silence)
 	if nodes := len(c.client.nodes); nodes > 1 && c.count < nodes {
@@ -307,7 +308,10 @@ func (c *call) failed(ctx context.Context, n *node, cause error) error {
 	if isAtFault && c.next == nil {
 		c.client.leave(n)
 	}
-	if c.tag.isRepeat() {
+	// The first one stays unless the node is silent, because it needs no other node there.
+	if c.tag.isRepeat() && c.next == nil && !isTimeout(cause) {
+		c.next = n
+	} else if c.tag.isRepeat() {
 		c.next = n.next
 	}
 	if err := ctx.Err(); err != nil {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 )
@@ -46,7 +47,7 @@ func TestRepeatDoesNotLeadOtherCallsBackToALostNode(t *testing.T) {
 			w.Header().Set("Weir-Node", uuid)
 			switch isRepeat := r.URL.Query().Has("repeat"); {
 			case r.URL.Path == "/livez":
-			case uuid == "lost" && isRepeat:
+			case uuid == "lost" && strings.HasSuffix(r.Header.Get("Weir-Tag"), ".1.4"):
 				answer := make(chan string)
 				arrivals <- answer
 				fmt.Fprint(w, <-answer)

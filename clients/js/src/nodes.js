@@ -166,8 +166,10 @@ export class Retries {
    * @param {number} first
    */
   patience(first) {
-    const most = Math.min(this.nodes.timeout, this.left, DOUBLED_PATIENCE_MAX);
-    const least = this.areRepeats ? Math.min(first, Math.max(this.left, PATIENCE_MIN)) : first;
+    // A repeat gets only its share, so that silent nodes leave time for the others.
+    const share = this.left / (this.areRepeats ? this.nodes.urls.length : 1);
+    const most = Math.min(this.nodes.timeout, share, DOUBLED_PATIENCE_MAX);
+    const least = this.areRepeats ? Math.min(first, Math.max(share, PATIENCE_MIN)) : first;
     return Math.max(least, Math.min(first * this.#factor, most));
   }
 
@@ -205,8 +207,9 @@ export class Retries {
       this.nodes.leave(url);
     }
     if (this.areRepeats) {
-      const { urls } = this.nodes;
-      this.url = urls[(urls.indexOf(url) + 1) % urls.length];
+      // The first one stays unless the node is silent, because it needs no other node there.
+      const { urls } = this.nodes, stays = !this.url && !isSilence(error);
+      this.url = stays ? url : urls[(urls.indexOf(url) + 1) % urls.length];
     }
     // Concurrent calls move the current node too, so this call may meet one node repeatedly.
     if (isBadCertificate(error.cause) || error.type === "wrong_cluster") {

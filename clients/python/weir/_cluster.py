@@ -178,7 +178,7 @@ class Attempts:
     def _choose(self) -> Node:
         return self._cluster.choose()
 
-    def _leave(self, node: Node) -> None:
+    def _leave(self, node: Node, error: Exception) -> None:
         self._cluster.leave(node)
 
     async def failed(self, node: Node, error: Exception) -> None:
@@ -192,7 +192,7 @@ class Attempts:
         self._count += 1
         self._timeouts += isinstance(error, TimeoutError)
         self._denials.clear()  # an outage may outlast several tokens
-        self._leave(node)
+        self._leave(node, error)
         # Concurrent calls move the current node too, so this call may meet one node repeatedly.
         if isinstance(error, ssl.SSLCertVerificationError | WrongCluster):
             self._hopeless.add(node)

@@ -62,16 +62,19 @@ class TaggedAttempts(Attempts):
     def _choose(self) -> Node:
         return self._repeat_at or super()._choose()
 
-    def _leave(self, node: Node) -> None:
+    def _leave(self, node: Node, error: Exception) -> None:
         """Repeats take their own turns, or they would lead other calls back to the failed node."""
         if not self._repeat_at:
-            super()._leave(node)
+            super()._leave(node, error)
         if self._earlier:
-            self._repeat_at = self._cluster.after(node)
+            # The first one stays unless the node is silent, because it needs no other node there.
+            stays = not self._repeat_at and not isinstance(error, TimeoutError)
+            self._repeat_at = node if stays else self._cluster.after(node)
 
     async def _prepare_node(self, node: Node) -> None:
         if self._earlier:
-            self.silence = min(self.silence, max(self._left(), REPEAT_SILENCE_SECONDS_MIN))
+            share = self._left() / len(self._cluster.nodes)  # silent nodes must not use it all
+            self.silence = min(self.silence, max(share, REPEAT_SILENCE_SECONDS_MIN))
         if node.uuid is None or (self._earlier and not node.uuid):
             await self._ask_uuid(node)
         self._is_tagged = bool(node.uuid)

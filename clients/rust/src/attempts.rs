@@ -69,6 +69,8 @@ pub(crate) struct Attempts {
     started: Instant,
     /// The index of the node of the last attempt.
     node: usize,
+    /// The index of the node of the next repeat.
+    next: usize,
     count: usize,
     /// The last failure of each node.
     failures: BTreeMap<usize, Failure>,
@@ -93,6 +95,7 @@ impl Attempts {
             silence: client.0.silence().min(timeout / 2),
             started: Instant::now(),
             node: 0,
+            next: 0,
             count: 0,
             failures: BTreeMap::new(),
             is_repeatable: true,
@@ -138,7 +141,9 @@ impl Attempts {
     }
 
     pub fn limits(&self) -> Limits {
-        let most = if self.is_repeat() { self.left().max(REPEAT_TIME_MIN) } else { self.silence };
+        // A repeat gets only its share of the time, so that silent nodes leave some for the others.
+        let share = || self.left() / self.cluster.nodes.len() as u32;
+        let most = if self.is_repeat() { share().max(REPEAT_TIME_MIN) } else { self.silence };
         let mut limits = Limits::uniform(self.silence.min(most));
         if self.cluster.nodes.len() > self.count.max(1) {
             limits.connect = limits.connect.min(FIRST_CONNECT_TIME_MAX);
@@ -274,11 +279,7 @@ impl Attempts {
             self.left().saturating_add(self.wait())
         };
         // A repeat in the pool would hold up other calls.
-        self.node = if is_repeat {
-            (self.node + 1) % self.cluster.nodes.len()
-        } else {
-            self.cluster.choose()
-        };
+        self.node = if is_repeat { self.next } else { self.cluster.choose() };
         let node = &self.cluster.nodes[self.node];
         let _place = match role {
             // The first place cannot block the others, so a lone caller is spared a task.
@@ -344,6 +345,9 @@ impl Attempts {
         if !was_repeat {
             self.cluster.leave(self.node);
         }
+        // The first one stays unless the node is silent, because it needs no other node there.
+        let stays = !was_repeat && !matches!(failure, Failure::Silent { .. });
+        self.next = if stays { self.node } else { (self.node + 1) % nodes.len() };
         self.failures.insert(self.node, failure);
         self.count += 1;
 

@@ -4,8 +4,11 @@
 import contextlib
 import itertools
 import re
+import select
+import socket
 import threading
 import time
+from types import SimpleNamespace
 
 from harness.balancer import (
     BAD_GATEWAY,
@@ -94,6 +97,24 @@ def repeats_a_produce_wherever_its_answer_is_cut_or_withheld(folder: str, packag
         expect_equal(client.ask("produce", namespace="/b", data="x")["id"], id_of(node, "/b"))
         age = line.attempts[-1].age_ms / 1000
         expect(MOMENT <= age <= time.monotonic() - began + 0.1, "a wrong age", age)
+
+
+@scenario
+def repeats_at_the_first_address_while_the_others_are_silent(folder: str, package: str) -> None:
+    node = Server(folder)
+    with (
+        Balancer(node) as line,
+        socket.create_server(("127.0.0.1", 0)) as second,
+        socket.create_server(("127.0.0.1", 0)) as third,
+    ):
+        silent = [SimpleNamespace(port=each.getsockname()[1]) for each in (second, third)]
+        # In the second case the first repeat fails too, as at a node that restarts.
+        for fates, tried in ([LOST_ANSWER], []), ([LOST_ANSWER, LOST_REQUEST], [second, third]):
+            line.plan(*fates)
+            namespace = f"/{len(fates)}"
+            produced = Client(package, line, *silent).ask("produce", namespace=namespace, data="x")
+            expect_equal((produced["id"], produced["repeated"]), (id_of(node, namespace), True))
+            expect_equal(select.select([second, third], [], [], 0)[0], tried, "tried addresses")
 
 
 @scenario

@@ -200,7 +200,12 @@ defmodule Weir.Attempts do
   end
 
   defp limits(%{config: config, silence: silence} = attempts) do
-    most = if Tag.repeat?(attempts.tag), do: max(left(attempts), @repeat_ms_min), else: silence
+    # A repeat gets only its share of the time, so that silent nodes leave some for the others.
+    most =
+      if Tag.repeat?(attempts.tag),
+        do: max(div(left(attempts), length(config.nodes)), @repeat_ms_min),
+        else: silence
+
     silence = min(silence, most)
 
     # Only in the first round may another node be the faster choice. `:ssl` has one time limit for
@@ -291,12 +296,15 @@ defmodule Weir.Attempts do
       unavailable(failures, [])
     else
       attempts = %{attempts | count: attempts.count + 1, failures: failures, denials: []}
-      next = if Tag.repeat?(attempts.tag), do: node_after(config.nodes, node)
+      next = if Tag.repeat?(attempts.tag), do: repeat_at(attempts, node, cause)
       {:ok, %{attempts | next: next} |> count_timeout(cause) |> pause()}
     end
   end
 
-  defp node_after(nodes, node),
+  # The first repeat stays unless the node is silent, because it needs no other node there.
+  defp repeat_at(%{next: nil}, node, cause) when cause != :timeout, do: node
+
+  defp repeat_at(%{config: %{nodes: nodes}}, node, _cause),
     do: Enum.at(nodes, Enum.find_index(nodes, &(&1 == node)) + 1, hd(nodes))
 
   defp unavailable(failures, others) do

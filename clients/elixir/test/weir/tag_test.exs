@@ -24,10 +24,13 @@ defmodule Weir.TagTest do
     assert_receive {:request, socket, _}
     :gen_tcp.shutdown(socket, :write)
     assert_receive {:request, socket, head}
+    assert head =~ ~r/repeat=\d+\.lost .*\.1\.2\r.*If-Weir-Node: lost/s
+    :gen_tcp.shutdown(socket, :write)
+    assert_receive {:request, socket, head}
     assert head =~ ~r/repeat=\d+\.lost .*If-Weir-Node: other/s
     refuse(socket, 520, "out_of_reach")
     assert_receive {:request, repeat, head}
-    assert head =~ ~r/repeat=\d+\.lost .*\.1\.3\r.*If-Weir-Node: lost/s
+    assert head =~ ~r/repeat=\d+\.lost .*\.1\.4\r.*If-Weir-Node: lost/s
 
     later = produce()
     assert_receive {:request, socket, head}

@@ -19,10 +19,11 @@ async fn a_repeat_does_not_lead_other_calls_back_to_a_lost_node() -> Outcome {
     let first = spawn(client.produce("/a", "in doubt").into_future());
     lost.introduce("lost").await;
     drop(lost.expect(&["in doubt"]).await);
+    drop(lost.expect(&["repeat=", ".lost ", ".1.2"]).await);
     other.introduce("other").await;
     let out_of_reach = r#"{"type":"urn:weir:out_of_reach","detail":"no"}"#;
     other.expect(&["repeat=", ".lost "]).await.answer(520, out_of_reach).await;
-    let repeat = lost.expect(&["repeat=", ".lost ", ".1.3"]).await;
+    let repeat = lost.expect(&["repeat=", ".lost ", ".1.4"]).await;
 
     let later = spawn(client.produce("/a", "later").into_future());
     other.expect(&["later"]).await.answer(201, PRODUCED).await;
@@ -33,7 +34,7 @@ async fn a_repeat_does_not_lead_other_calls_back_to_a_lost_node() -> Outcome {
     assert_eq!((produced.repeated, produced.nodes), (true, Some(2)));
 
     spawn(client.produce("/a", "last").into_future());
-    other.expect(&["last", &format!("{lane}.4.4")]).await;
+    other.expect(&["last", &format!("{lane}.5.5")]).await;
     Ok(())
 }
 

@@ -221,6 +221,11 @@ final class Attempts {
   void failed(Node node, Exception error) {
     cancellation.check();
     leave(node, error);
+    if (isRepeat()) {
+      // The first one stays unless the node is silent, because it needs no other node there.
+      boolean stays = next == null && !(error instanceof SocketTimeoutException);
+      next = stays ? node : cluster.after(node);
+    }
     int nodes = cluster.nodes.size();
     long left = deadline - Cluster.nowMillis();
     boolean hopeless = failures.values().stream().filter(Attempts::isPermanent).count() == nodes;
@@ -247,7 +252,6 @@ final class Attempts {
     if (next == null) {
       cluster.leave(node);
     }
-    next = isRepeat() ? cluster.after(node) : null;
   }
 
   private boolean isRepeat() {
@@ -511,9 +515,10 @@ final class Attempts {
     return Math.min(request.body().length / UPLOAD_BYTES_PER_MILLI, silenceMillis);
   }
 
+  /** A repeat gets only its share of the time, so that silent nodes leave some for the others. */
   private long silence() {
-    long left = Math.max(deadline - Cluster.nowMillis(), REPEAT_MILLIS_MIN);
-    return isRepeat() ? Math.min(silenceMillis, left) : silenceMillis;
+    long share = (deadline - Cluster.nowMillis()) / cluster.nodes.size();
+    return isRepeat() ? Math.min(silenceMillis, Math.max(share, REPEAT_MILLIS_MIN)) : silenceMillis;
   }
 
   private Exchange newExchange(Node node, long answerMillis) {

@@ -23,8 +23,9 @@ class RepeatsTest {
       other.uuid = "other";
       var first = client.produceAsync("/doubt", BATCH);
       lost.expect("doubt").socket().close();
+      lost.expect("repeat=", ".lost ", ".1.2\n").socket().close();
       other.expect("repeat=", ".lost ").answer(520, "{'type':'urn:weir:out_of_reach'}");
-      var repeat = lost.expect("repeat=", ".lost ", ".1.3\n");
+      var repeat = lost.expect("repeat=", ".lost ", ".1.4\n");
 
       var later = client.produceAsync("/later", BATCH);
       other.expect("later").answer(201, "{'id':'2'}");
