@@ -57,6 +57,7 @@ type call struct {
 	failures map[*node]error
 	next     *node         // of the next repeat
 	inDoubt  bool          // a failed attempt may have had its effect
+	suspect  *node         // of the first such attempt
 	raised   time.Duration // replaces silence after a round with timeouts
 	signs    uint64        // of the node, when the last attempt began
 	warnings []string      // the Weir-Warning headers of the successful answer
@@ -128,6 +129,10 @@ func (c *call) write(ctx context.Context, r request, risk string, result any) er
 	}
 	if r.key != "" {
 		risk = fmt.Sprintf("the events may have been stored; try again with the key %q", r.key)
+		if c.tag != nil {
+			risk += " and WithLocal at " + c.suspect.url
+			risk += ", because another node may store them again"
+		}
 	}
 	return &UnknownOutcomeError{Key: r.key, Cause: err, risk: risk, contextErr: ctx.Err()}
 }
@@ -181,10 +186,10 @@ func (c *call) send(ctx context.Context, r request, accept func(*exchange) error
 func (c *call) judge(ctx context.Context, x *exchange, err error) error {
 	switch effect, refusal := effectOf(x, err), refusalOf(err); {
 	case refusal.Type == "unsettled":
-		c.inDoubt = true
+		c.inDoubt, c.suspect = true, cmp.Or(c.suspect, x.node)
 		return err
 	case effect == inDoubt:
-		c.inDoubt = true
+		c.inDoubt, c.suspect = true, cmp.Or(c.suspect, x.node)
 		c.tag.noteLoss()
 	case effect == refusedForGood:
 		// The refusal of a repeat says nothing about the earlier attempts.

@@ -104,13 +104,14 @@ function baseUrl(text) {
   return url.href.replace(/\/+$/, "");
 }
 
-/** @param {Call} call @param {any} error */
-function unknownOutcome({ remedy, key, onlyTrims }, error) {
+/** @param {Call} call @param {any} error @param {string} url Of the first attempt in doubt. */
+function unknownOutcome({ remedy, key, hasTag, onlyTrims }, error, url) {
   if (remedy) {
     const doubt = `the change may have been stored (${error.message}); ${remedy}`;
     return new UnknownOutcome(doubt, { ...error, cause: error });
   }
-  const advice = key ? "repeat it with this error's key" : "a key makes a retry safe";
+  const local = hasTag ? ` and local at ${url}, because another node may store them again` : "";
+  const advice = key ? `repeat it with this error's key${local}` : "a key makes a retry safe";
   const message = onlyTrims
     ? `the trim may have had its effect, or may still have it (${error.message})`
     : `the events may have been stored (${error.message}); ${advice}`;
@@ -392,7 +393,7 @@ export class Nodes {
     const retries = new Retries(this, call.isOptional ? 0 : timeout, signal);
     retries.deadline = call.deadline ?? retries.deadline;
     retries.isPatient ||= Boolean(call.isPatient);
-    let { body } = call, mayBeStored = false;
+    let { body } = call, doubtUrl = "";
     try {
       while (true) {
         const { url, release } = await this.takePlace(target, call, retries);
@@ -403,9 +404,9 @@ export class Nodes {
           let ms = retries.patience(call.patience ?? Math.min(this.patience, timeout));
           if (isTagged && !isHeld(target, call)) {
             // A node that is merely slow gets all the time that the repeats do not need.
-            ms = mayBeStored ? ms : Math.max(deadline - performance.now() - REPEAT_MS, ms);
+            ms = doubtUrl ? ms : Math.max(deadline - performance.now() - REPEAT_MS, ms);
           } else if (!isRepeatable) {
-            ms = Math.max(mayBeStored ? retries.left : timeout, ms);
+            ms = Math.max(doubtUrl ? retries.left : timeout, ms);
           }
           if (call.lateBody && !body) {
             await this.credentials.prepare(signal);
@@ -421,7 +422,7 @@ export class Nodes {
             continue;
           }
           if (call.stores && exchange && isInDoubt(error)) {
-            mayBeStored = true;
+            doubtUrl ||= url;
             if (isTagged) {
               tag?.noteDoubt();
               retries.beginRepeats(deadline);
@@ -446,10 +447,10 @@ export class Nodes {
       }
     } catch (/** @type {any} */ error) {
       const isSettled = error instanceof VersionConflict && error.expectation === "too_low";
-      if (!mayBeStored || (isSettled && key !== undefined) || signal?.aborted) {
+      if (!doubtUrl || (isSettled && key !== undefined) || signal?.aborted) {
         throw error;
       }
-      throw unknownOutcome(call, error);
+      throw unknownOutcome(call, error, doubtUrl);
     }
   }
 

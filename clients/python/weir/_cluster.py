@@ -410,10 +410,14 @@ class Attempts:
         return AttemptError(exchange.node, WeirError(THROTTLED, 429), False)
 
 
-def unknown_outcome(error: WeirError, key: str | None, only_trims: bool = False) -> UnknownOutcome:
+def unknown_outcome(
+    error: WeirError, key: str | None, only_trims: bool = False, local_url: str = ""
+) -> UnknownOutcome:
     detail = f"the events may have been stored: {error}; a key makes a retry safe"
     if key is not None:
         detail = f"the events may have been stored: {error}; try again with key={key!r}"
+        if local_url:
+            detail += f" and local=True at {local_url}, because another node may store them again"
     elif only_trims:
         detail = f"the trim may have had its effect, or may still have it: {error}"
     unknown = UnknownOutcome(detail, error.status, error.type)

@@ -37,6 +37,7 @@ class TaggedAttempts(Attempts):
     _is_tagged = False  # the current attempt
     _expected: str | None = None  # the node that the current attempt names
     _earlier: tuple[str | None, ...] = ()  # the nodes of the attempts in doubt; None is any node
+    _doubt_url = ""  # of the first attempt in doubt
     _repeat_at: Node | None = None
 
     async def store(self, request: Request, key: str | None = None) -> tuple[int, Any]:
@@ -46,7 +47,7 @@ class TaggedAttempts(Attempts):
         except WeirError as error:
             if not self._earlier:
                 raise
-            raise unknown_outcome(error, key) from error
+            raise unknown_outcome(error, key, local_url=self._doubt_url) from error
         if self._lane:
             self._cluster.idle_lanes.append((self._lane, self._number, time.time(), os.getpid()))
         return exchange.status, answer
@@ -140,6 +141,7 @@ class TaggedAttempts(Attempts):
 
     def _note_doubt(self, node: Node, error: Exception, once: bool) -> None:
         if not self._earlier:
+            self._doubt_url = node.url
             self._deadline = min(self._deadline, time.monotonic() + REPEAT_SECONDS)
             self._is_optional = self._outwaits_429 = False
             if self.on_doubt:

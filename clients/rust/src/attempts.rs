@@ -75,8 +75,8 @@ pub(crate) struct Attempts {
     /// The last failure of each node.
     failures: BTreeMap<usize, Failure>,
     is_repeatable: bool,
-    /// An attempt may have had its effect.
-    is_in_doubt: bool,
+    /// The index of the first node at which an attempt may have had its effect.
+    suspect: Option<usize>,
 }
 
 impl Attempts {
@@ -99,7 +99,7 @@ impl Attempts {
             count: 0,
             failures: BTreeMap::new(),
             is_repeatable: true,
-            is_in_doubt: false,
+            suspect: None,
         }
     }
 
@@ -181,10 +181,14 @@ impl Attempts {
         let result = self.call(request).await.inspect(|_| self.cluster.keep_lane(self.tag.take()));
         result.map_err(|error| {
             // An earlier attempt may still be stored, unless the version is too high for it now.
-            if !self.is_in_doubt || error.problem().expectation.as_deref() == Some("too_low") {
-                return error;
-            }
+            let is_passed = error.problem().expectation.as_deref() == Some("too_low");
+            let Some(suspect) = self.suspect.filter(|_| !is_passed) else { return error };
             let detail = match &key {
+                Some(key) if self.tag.is_some() => format!(
+                    "{error}; the events may be stored: retry with key {key:?} and local() at {}, \
+                     because another node may store them again",
+                    self.cluster.nodes[suspect].url
+                ),
                 Some(key) => format!("{error}; the events may be stored: retry with key {key:?}"),
                 None => format!("{error}; {doubt}"),
             };
@@ -230,7 +234,7 @@ impl Attempts {
                     (refused, has_rechecked) = (None, true);
                 }
                 _ if error.code() == Some("unsettled") => {
-                    self.is_in_doubt = true;
+                    self.suspect.get_or_insert(self.node);
                     return Err(error);
                 }
                 None | Some(400 | 401 | 403 | 413 | 501) => return Err(error),
@@ -332,7 +336,7 @@ impl Attempts {
             return Err(error);
         }
         let was_repeat = self.is_repeat();
-        self.is_in_doubt |= failure.is_in_doubt();
+        self.suspect = self.suspect.or(failure.is_in_doubt().then_some(self.node));
         if let Some(tag) = self.tag.as_mut().filter(|_| failure.is_in_doubt()) {
             tag.note_loss();
         }
@@ -354,7 +358,7 @@ impl Attempts {
         let hopeless = self.failures.values().filter(|each| matches!(each, Failure::Hopeless(_)));
         if self.left().is_zero()
             || hopeless.count() == nodes.len()
-            || (self.is_in_doubt && !self.is_repeatable && !self.is_repeat())
+            || (self.suspect.is_some() && !self.is_repeatable && !self.is_repeat())
         {
             return Err(self.unavailable());
         }

@@ -118,6 +118,19 @@ def repeats_at_the_first_address_while_the_others_are_silent(folder: str, packag
 
 
 @scenario
+def an_unknown_outcome_names_the_address_for_a_local_key(folder: str, package: str) -> None:
+    node = Server(folder)
+    with Balancer(node) as busy, Balancer(node) as first, Balancer(node) as last:
+        busy.plan(then=refusal(503, "busy"))
+        first.plan(then=LOST_ANSWER)
+        last.plan(then=refusal(520, "unsettled"))
+        event = {"namespace": "/a", "data": "x", "key": "k", "local": True}
+        error = Client(package, busy, first, last).fails("UnknownOutcome", "produce", **event)
+        advice = rf"(?i)key.* and .*local.* at http://127.0.0.1:{first.port}, because another node"
+        expect(re.search(advice, error["detail"]), "wrong advice", error)
+
+
+@scenario
 def reuses_a_lane_unless_its_produce_has_failed(folder: str, package: str) -> None:
     node = Server(folder)
     with Balancer(node) as line:

@@ -19,7 +19,7 @@ defmodule Weir.Attempts do
   # `:doubt?` says that an attempt may have had its effect. `:denials` has the statuses with which
   # the current node has refused a token. `:timeouts` counts the timeouts in a row.
   # `:quiet?` says that another caller logs the failure of this attempt. `:next` is the node of the
-  # next repeat.
+  # next repeat, and `:suspect` that of the first attempt in doubt.
   defstruct [
     :config,
     :budget,
@@ -36,6 +36,7 @@ defmodule Weir.Attempts do
     :quiet?,
     :tag,
     :next,
+    :suspect,
     count: 0,
     timeouts: 0,
     retry_after: 0,
@@ -152,11 +153,14 @@ defmodule Weir.Attempts do
     case outcome do
       {:ok, _status, _answer} -> {outcome, attempts}
       :again -> exchange(attempts, request, token)
-      {:error, %Error{reason: :unknown_outcome}} -> {outcome, %{attempts | doubt?: true}}
+      {:error, %Error{reason: :unknown_outcome}} -> {outcome, note_doubt(attempts, node)}
       {:error, error} -> after_error(%{attempts | share: nil}, request, token, node, error)
       failure -> after_failure(attempts, request, node, failure)
     end
   end
+
+  defp note_doubt(attempts, node),
+    do: %{attempts | doubt?: true, suspect: attempts.suspect || node}
 
   defp share(attempts, request, token, nil),
     do: exchange(%{attempts | share: nil}, request, token)
@@ -267,9 +271,9 @@ defmodule Weir.Attempts do
 
   defp after_failure(attempts, request, node, {kind, _cause} = failure) do
     share = if kind in [:busy, :throttled], do: attempts.share
-    attempts = %{attempts | doubt?: attempts.doubt? or kind == :lost, share: share}
+    attempts = if kind == :lost, do: note_doubt(attempts, node), else: attempts
 
-    case failed(attempts, node, failure) do
+    case failed(%{attempts | share: share}, node, failure) do
       {:ok, attempts} -> run(%{attempts | quiet?: false}, request)
       error -> {error, attempts}
     end

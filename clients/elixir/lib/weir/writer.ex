@@ -159,8 +159,8 @@ defmodule Weir.Writer do
       {{:error, %Error{problem: %{"expectation" => "too_low"}}} = conflict, _attempts} ->
         conflict
 
-      {{:error, error}, %Attempts{doubt?: true}} ->
-        message = doubt(request.path, key) <> ": " <> error.message
+      {{:error, error}, %Attempts{doubt?: true} = attempts} ->
+        message = doubt(request.path, key, attempts) <> ": " <> error.message
         {:error, %Error{reason: :unknown_outcome, key: key, message: message}}
 
       {result, _attempts} ->
@@ -168,11 +168,18 @@ defmodule Weir.Writer do
     end
   end
 
-  defp doubt("/transactions", nil), do: "the trim may have had its effect, or may still have it"
-  defp doubt(_path, nil), do: "the events may have been stored (a :key makes a retry safe)"
+  defp doubt("/transactions", nil, _),
+    do: "the trim may have had its effect, or may still have it"
 
-  defp doubt(_path, key),
+  defp doubt(_path, nil, _), do: "the events may have been stored (a :key makes a retry safe)"
+
+  defp doubt(_path, key, %{tag: nil}),
     do: "the events may have been stored (try again with key: #{inspect(key)})"
+
+  defp doubt(_path, key, %{suspect: node}) do
+    "the events may have been stored (try again with key: #{inspect(key)} and local: true " <>
+      "at #{node}, because another node may store them again)"
+  end
 
   @spec warn_if_mixed(Config.t(), map(), String.t()) :: :ok | nil
   def warn_if_mixed(config, answer, place) do

@@ -62,7 +62,7 @@ final class Attempts {
   private String answeredBy; // the header Weir-Node of the last answer
   private boolean isLease;
   private boolean repeatable = true;
-  private boolean inDoubt;
+  private Node suspect; // of the first attempt in doubt
   private boolean hasWidened; // another thread replaces this one while it repeats a produce
   private Optional<String> warning = Optional.empty();
 
@@ -128,9 +128,8 @@ final class Attempts {
   }
 
   static UnknownOutcomeException unknownOutcome(Throwable cause, String key, String advice) {
-    String remedy = key != null ? "try again with the key " + key : advice;
     return new UnknownOutcomeException(
-        "the write may have been stored: " + cause.getMessage() + "; " + remedy, key, cause);
+        "the write may have been stored: " + cause.getMessage() + "; " + advice, key, cause);
   }
 
   static long silenceMillis(long timeoutMillis) {
@@ -148,7 +147,7 @@ final class Attempts {
 
   /** Returns whether an attempt without an answer may have had its effect. */
   boolean isInDoubt() {
-    return inDoubt;
+    return suspect != null;
   }
 
   /** Returns the header Weir-Warning of the successful answer. */
@@ -172,12 +171,17 @@ final class Attempts {
       return send(request, Attempts::receipt);
     } catch (RuntimeException e) {
       // An earlier attempt may still be stored, unless the version is already too high for it.
-      if (!inDoubt
+      if (!isInDoubt()
           || (e instanceof VersionConflictException conflict && conflict.isExpectationTooLow())) {
         throw e;
       }
-      throw unknownOutcome(e, request.key(), advice);
+      throw unknownOutcome(e, request.key(), request.key() == null ? advice : keyAdvice(request));
     }
+  }
+
+  private String keyAdvice(Request request) {
+    String local = " and local() at " + suspect + ", because another node may store it again";
+    return "try again with the key " + request.key() + (tag == null ? "" : local);
   }
 
   /**
@@ -229,7 +233,7 @@ final class Attempts {
     int nodes = cluster.nodes.size();
     long left = deadline - Cluster.nowMillis();
     boolean hopeless = failures.values().stream().filter(Attempts::isPermanent).count() == nodes;
-    if (left <= 0 || hopeless || (inDoubt && !repeatable && !isRepeat())) {
+    if (left <= 0 || hopeless || (isInDoubt() && !repeatable && !isRepeat())) {
       throw unavailable(null, error);
     }
     timeoutsInARow = error instanceof SocketTimeoutException ? timeoutsInARow + 1 : 0;
@@ -448,8 +452,8 @@ final class Attempts {
     }
   }
 
-  private void noteLoss() {
-    inDoubt = true;
+  private void noteLoss(Node node) {
+    suspect = suspect == null ? node : suspect;
     if (tag != null) {
       tag.noteLoss();
       deadline = Math.min(deadline, Cluster.nowMillis() + SETTLE_MILLIS);
@@ -486,7 +490,7 @@ final class Attempts {
     } catch (IOException | RuntimeException | Error e) {
       if (request != PROBE
           && (e instanceof WeirException answer ? leavesDoubt(answer) : exchange.wasSent())) {
-        noteLoss();
+        noteLoss(node);
       }
       exchange.close();
       throw e;
