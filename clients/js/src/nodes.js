@@ -18,6 +18,7 @@ const PATIENCE_MIN = 1000;
 const DOUBLED_PATIENCE_MAX = 120_000;
 const PAUSE_MAX = 1000;
 const RETRY_AFTER_MAX = 10_000;
+const REPLICAS_MS = 5000; // A node holds the answer to a produce with `replicas` for that long.
 const UPLOAD_BYTES_PER_MS = 16; // An upload gets the time that it needs at this speed.
 const WARNING_PAUSE_MS = 30_000;
 const WARNINGS_REMEMBERED = 1000;
@@ -389,7 +390,8 @@ export class Nodes {
     const { signal, key, timeout = this.timeout } = call;
     const headers = this.headers(call), tag = call.hasTag ? new Tag(this.tags) : undefined;
     const isRepeatable = !call.stores || (key !== undefined && !tag);
-    const deadline = call.deadline ?? performance.now() + timeout;
+    const wait = tag && isHeld(target, call) ? REPLICAS_MS : 0;
+    const deadline = (call.deadline ?? performance.now() + timeout) + wait;
     const retries = new Retries(this, call.isOptional ? 0 : timeout, signal);
     retries.deadline = call.deadline ?? retries.deadline;
     retries.isPatient ||= Boolean(call.isPatient);
@@ -402,11 +404,11 @@ export class Nodes {
         try {
           isTagged = !isRepeatable && await this.#prepareChange(url, tag, retries, timeout);
           let ms = retries.patience(call.patience ?? Math.min(this.patience, timeout));
-          if (isTagged && !isHeld(target, call)) {
+          if (isTagged) {
             // A node that is merely slow gets all the time that the repeats do not need.
-            ms = doubtUrl ? ms : Math.max(deadline - performance.now() - REPEAT_MS, ms);
+            ms = Math.max(doubtUrl ? 0 : deadline - performance.now() - REPEAT_MS, wait + ms);
           } else if (!isRepeatable) {
-            ms = Math.max(doubtUrl ? retries.left : timeout, ms);
+            ms = Math.max(timeout, ms);
           }
           if (call.lateBody && !body) {
             await this.credentials.prepare(signal);

@@ -118,6 +118,17 @@ def repeats_at_the_first_address_while_the_others_are_silent(folder: str, packag
 
 
 @scenario
+def repeats_elsewhere_after_a_timeout_also_with_replicas(folder: str, package: str) -> None:
+    node = Server(folder)
+    with Balancer(node) as first, Balancer(node) as other:
+        first.plan(WITHHELD_ANSWER)
+        client = Client(package, first, other, timeout=4 * MOMENT)
+        produced = client.ask("produce", namespace="/a", data="x", replicas=1)
+        expect_equal((produced["id"], produced["repeated"]), (id_of(node, "/a"), True))
+        expect_equal((len(first.attempts), len(other.attempts)), (1, 1), "attempts")
+
+
+@scenario
 def an_unknown_outcome_names_the_address_for_a_local_key(folder: str, package: str) -> None:
     node = Server(folder)
     with Balancer(node) as busy, Balancer(node) as first, Balancer(node) as last:

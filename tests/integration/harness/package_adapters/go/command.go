@@ -37,6 +37,7 @@ type command struct {
 	At                        *time.Time
 	Paused, Update            bool
 	Linearizable, Local       bool
+	Replicas                  int
 	Callers                   [][]command
 
 	AnyAttributes attributes `json:"any_attributes"`
@@ -219,6 +220,9 @@ func (c command) options() []weir.ProduceOption {
 	options := []weir.ProduceOption{weir.WithKey(c.Key), weir.WithExpect(c.expectation())}
 	for name, value := range c.Attributes {
 		options = append(options, weir.WithAttribute(name, value...))
+	}
+	if c.Replicas != 0 {
+		options = append(options, weir.WithReplicas(c.Replicas))
 	}
 	if c.Local {
 		options = append(options, weir.WithLocal())

@@ -104,6 +104,9 @@ async fn produce(client: &Client, command: &Value) -> Outcome {
     for (key, value) in command["attributes"].as_object().into_iter().flatten() {
         produce = produce.attribute(key, text(value));
     }
+    if let Some(count) = command["replicas"].as_u64() {
+        produce = produce.replicas(count.try_into().unwrap());
+    }
     if command["local"] == true {
         produce = produce.local();
     }

@@ -104,7 +104,7 @@ defmodule Adapter do
 
   defp run("produce", args) do
     data = args[:data] || unhex(args.hex)
-    opts = opts(args, ~w(key local expect attributes delay at)a)
+    opts = opts(args, ~w(key local replicas expect attributes delay at)a)
     Weir.produce(@client, args.namespace, data, opts)
   end
 
