@@ -490,11 +490,11 @@ export class Nodes {
    */
   async takePlace(target, call, retries) {
     const choose = () => retries.url ?? this.choose();
-    if (call.isUnpooled || isHeld(target, call)) {
+    // A repeat in the pool would hold up other calls.
+    if (call.isUnpooled || retries.areRepeats || isHeld(target, call)) {
       return { url: choose(), release() {} };
     }
-    const isOptional = call.isOptional && !retries.areRepeats;
-    const deadline = isOptional ? performance.now() + this.patience : retries.deadline;
+    const deadline = call.isOptional ? performance.now() + this.patience : retries.deadline;
     while (true) {
       const url = choose(), pool = this.pools[url], ticket = pool.enter();
       const release = () => pool.leave(ticket);

@@ -138,6 +138,7 @@ class Attempts:
     """The attempts at one request. They end `timeout` after the start or the last `reset`."""
 
     before_sending: Callable[[], None] | None = None  # called when an attempt has its place
+    _repeat_at: Node | None = None  # the node for the next repeat of a tag, which needs no place
 
     def __init__(
         self,
@@ -310,7 +311,8 @@ class Attempts:
     async def _attempt(self, request: Request, once: bool, streams: bool) -> tuple[Exchange, Any]:
         """Makes one attempt, in a place of the node's pool if the request needs one."""
         is_held = self._wait > 0 or request.query.get("wait-for")
-        is_pooled = not (is_held or request.is_for_worker or request.query.get("follow"))
+        is_urgent = request.is_for_worker or self._repeat_at
+        is_pooled = not (is_held or is_urgent or request.query.get("follow"))
         while True:
             node = self._choose()
             with node.pool.queue() if is_pooled else contextlib.nullcontext() as ticket:

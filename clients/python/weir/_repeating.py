@@ -38,7 +38,6 @@ class TaggedAttempts(Attempts):
     _expected: str | None = None  # the node that the current attempt names
     _earlier: tuple[str | None, ...] = ()  # the nodes of the attempts in doubt; None is any node
     _doubt_url = ""  # of the first attempt in doubt
-    _repeat_at: Node | None = None
 
     async def store(self, request: Request, key: str | None = None) -> tuple[int, Any]:
         """Returns status and JSON."""

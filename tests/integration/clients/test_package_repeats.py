@@ -142,6 +142,24 @@ def an_unknown_outcome_names_the_address_for_a_local_key(folder: str, package: s
 
 
 @scenario
+def repeats_need_no_place_in_the_pool(folder: str, package: str) -> None:
+    node = Server(folder)
+    callers = [[{"namespace": "/a", "data": key, "key": key, "local": True}] for key in "12"]
+
+    def fate(attempt: Attempt) -> Fate:
+        if not attempt.is_repeat:
+            return LOST_ANSWER
+        wait_until(lambda: sum(each.is_repeat for each in line.attempts) > 1, "two repeats", 20)
+        return PASS
+
+    with Balancer(node) as line:
+        line.fate = fate
+        start(client := Client(package, line, max_connections=1), callers)
+        expect_equal(failures(outcomes(client, callers)), [], "failures")
+        expect_equal(len(line.attempts), 4, "attempts")
+
+
+@scenario
 def reuses_a_lane_unless_its_produce_has_failed(folder: str, package: str) -> None:
     node = Server(folder)
     with Balancer(node) as line:
