@@ -24,7 +24,7 @@ const WARNING_PAUSE_MS = 30_000;
 const WARNINGS_REMEMBERED = 1000;
 const REFUSALS = [
   "no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow", "wrong_cluster",
-  "out_of_reach",
+  "out_of_reach", "wrong_node",
 ];
 const LASTING_STATUSES = [400, 401, 403, 413, 501];
 
@@ -83,6 +83,12 @@ function isRefusal(error) {
 
 /** @param {unknown} error */
 const isInDoubt = (error) => error instanceof Unavailable && !isRefusal(error);
+
+/**
+ * A browser may send a request again after a lost answer, so another node may refuse only the copy.
+ * @param {any} error
+ */
+const mayBeResent = (error) => Boolean(globalThis.origin) && error?.type === "wrong_node";
 
 /** @param {string} target @param {Call} call */
 const isHeld = (target, call) => call.isHeld || /[?&](wait-for|replicas)=/.test(target);
@@ -420,10 +426,7 @@ export class Nodes {
           tag?.releaseLane();
           return answer;
         } catch (error) {
-          if (isTagged && exchange && tag?.noteOtherNode(exchange, error)) {
-            continue;
-          }
-          if (call.stores && exchange && isInDoubt(error)) {
+          if (call.stores && exchange && (isInDoubt(error) || mayBeResent(error))) {
             doubtUrl ||= url;
             if (isTagged) {
               tag?.noteDoubt();
@@ -432,6 +435,9 @@ export class Nodes {
               this.leave(url);
               throw error;
             }
+          }
+          if (isTagged && exchange && tag?.noteOtherNode(exchange, error)) {
+            continue;
           }
           if (Object(error).type === TOKEN_FAILURE && call.outwaitsToken?.()) {
             retries.extend(timeout);

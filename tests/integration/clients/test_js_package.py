@@ -9,7 +9,9 @@ import shutil
 import sys
 
 from harness.alerts import expect_alerts_later, watched_node
+from harness.balancer import LOST_ANSWER, Balancer
 from harness.browser import Browser
+from harness.cluster import Cluster
 from harness.certificates import Authority
 from harness.weir_test import CLI, ROOT, Process, Server, Skip
 from harness.weir_test import expect, expect_equal, free_port, main, slow_test, test
@@ -187,6 +189,15 @@ for (const length of {BLOB_LENGTHS}) {{
 """
 
 
+def serve_package(folder, port):
+    """Returns the folder of the site."""
+    site = shutil.copytree(PACKAGE, os.path.join(folder, "site"))
+    write(site, "index.html", "<!doctype html><h1>ready</h1>")
+    web = [sys.executable, "-u", "-m", "http.server", "--bind", "127.0.0.1", str(port)]
+    Process(web, cwd=site).stdout.wait_line("Serving")
+    return site
+
+
 @slow_test
 def the_readme_runs_in_a_browser(folder):
     if not shutil.which("chromium"):
@@ -197,11 +208,8 @@ def the_readme_runs_in_a_browser(folder):
     for length in BLOB_LENGTHS:
         digest = hashlib.sha256(bytes(i % 251 for i in range(length))).hexdigest()
         expected.append(f"sha256-{digest} true")
-    site = shutil.copytree(PACKAGE, os.path.join(folder, "site"))
-    write(site, "index.html", "<!doctype html><h1>ready</h1>")
+    site = serve_package(folder, port)
     write(site, "a.js", program.replace('"weir-client"', '"./src/index.js"') + BLOBS_IN_BROWSER)
-    web = [sys.executable, "-u", "-m", "http.server", "--bind", "127.0.0.1", str(port)]
-    Process(web, cwd=site).stdout.wait_line("Serving")
     with Browser(folder) as browser:
         browser.open(origin)
         browser.wait_for("h1", "ready")
@@ -211,6 +219,37 @@ def the_readme_runs_in_a_browser(folder):
             import("/a.js").then(() => lines);
         }""")
         expect_equal((printed, browser.errors), (expected, []), "output and errors")
+
+
+@slow_test
+def a_produce_that_a_browser_resends_to_another_node_is_stored_once(folder):
+    def produce(text):
+        return browser.evaluate(f"""import("/src/index.js")
+            .then(({{ Weir }}) => new Weir("http://127.0.0.1:{line.port}").produce("/a", "{text}"))
+            .then((produced) => Boolean(produced.repeated))""")
+
+    port = free_port()
+    origin = f"http://127.0.0.1:{port}"
+    serve_package(folder, port)
+    with (
+        Cluster(folder, 2, env={"WEIR_HTTP_ORIGINS": origin}) as cluster,
+        Balancer(cluster[1]) as line,
+        Browser(folder) as browser,
+    ):
+        cluster.wait_equal()
+        browser.open(origin)
+        browser.wait_for("h1", "ready")
+        line.node_for = lambda request: cluster[2 if request.is_produce else 1]
+        expect_equal(produce("healthy"), False, "repeated")
+        expect_equal([each.status for each in line.attempts if each.status != 421], [201])
+
+        line.plan(LOST_ANSWER)
+        line.node_for = lambda request: cluster[2 if line.attempts[1:] else 1]
+        expect_equal(produce("resent"), True, "repeated")
+        expect_equal([each.status for each in line.attempts[:2]], [201, 421], "statuses")
+        expect_equal(line.attempts[1].tag, line.attempts[0].tag, "the tag of Chromium's copy")
+        stored = [event["data"] for event in cluster[2].events("-n", "/a")]
+        expect_equal(stored, ["healthy", "resent"], "events")
 
 
 if __name__ == "__main__":

@@ -504,10 +504,17 @@ def the_form_stores_an_event_once_if_its_answer_is_lost(folder):
         produce_and_see("third", BAD_GATEWAY)
         found = [(each.status, bool(each.expected_node)) for each in line.attempts[-3:]]
         expect_equal(found, [(421, True), (201, False), (201, False)], "attempts at a balancer")
+        produce_and_see("healthy")
+        found = [each.status for each in line.attempts if each.status != 421]
+        expect_equal(found, [201], "attempts at a healthy balancer")
+        line.node_for = lambda request: cluster[2 if line.attempts[1:] else 1]
+        produce_and_see("resent", LOST_ANSWER)
+        expect_equal([each.status for each in line.attempts[:2]], [201, 421], "statuses")
+        expect(not line.attempts[1].is_repeat, "Chromium has not sent the request again")
         produce("fourth", BAD_GATEWAY, refusal(520, "unsettled"))
         browser.wait_for(".form-error", "look before you try again")
         stored = [event["data"] for event in cluster[2].events("-n", "/a")]
-        expect_equal(stored, ["first", "second", "third", "fourth"], "events")
+        expect_equal(stored, ["first", "second", "third", "healthy", "resent", "fourth"], "events")
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
 

@@ -27,7 +27,7 @@ export async function produceOnce(path, body) {
     (word) => word.toString(16).padStart(8, "0")).join("");
   /** @type {string[] | undefined} The node that may have the produce; empty if any may. */
   let earlier;
-  let first = 0, sent = [0, 0], deadline = Infinity;
+  let first = 0, sent = [0, 0], deadline = Infinity, cause = "";
   for (let attempt = 1; performance.now() < deadline; attempt++) {
     const now = [performance.now(), Date.now()]; // one stands still in a suspended machine
     [first, sent] = earlier ? [first, sent] : [attempt, now];
@@ -43,14 +43,16 @@ export async function produceOnce(path, body) {
       await answer.clone().json(); // its end may be lost too
       return answer;
     } catch (error) {
-      const { status, type, isTemporary } = toProblem(error);
+      const { status, type, isTemporary, message } = toProblem(error);
+      cause = message;
+      // Another node may have refused only a copy, which the browser has sent after a lost answer.
+      if (type === "wrong_node" || type === "unknown_outcome" || (isTemporary && !type)) {
+        earlier = node ? [node] : [];
+        deadline = Math.min(deadline, performance.now() + REPEAT_MS);
+      }
       if (node && (type === "wrong_node" || status === 501)) {
         node = "";
         continue;
-      }
-      if (type === "unknown_outcome" || (isTemporary && !type)) {
-        earlier = node ? [node] : [];
-        deadline = Math.min(deadline, performance.now() + REPEAT_MS);
       }
       if (!earlier) {
         throw error;
@@ -61,5 +63,6 @@ export async function produceOnce(path, body) {
     }
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS));
   }
-  throw new Problem(0, "No node could tell if the event is stored: look before you try again");
+  throw new Problem(0,
+    `No node could tell if the event is stored: look before you try again (${cause})`);
 }
