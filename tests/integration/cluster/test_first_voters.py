@@ -5,8 +5,16 @@ import os
 import time
 
 from harness.cluster import Cluster, Member, wait_for_one_cluster, wait_for_voters
-from harness.weir_test import SERVER, expect, expect_equal, main, run_weir, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import (
+    SERVER,
+    expect,
+    expect_equal,
+    main,
+    run_weir,
+    slow_test,
+    test,
+    wait_until,
+)
 
 
 def leader_and_others(nodes):

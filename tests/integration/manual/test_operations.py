@@ -11,7 +11,7 @@ import signal
 import subprocess
 from functools import partial
 
-from harness.cluster import Cluster, secret_env
+from harness.cluster import secret_env
 from harness.machines import Network
 from harness.pages import examples, examples_in, expect_printed, read_page
 from harness.weir_test import ENVIRONMENT, ROOT, SERVER, expect, expect_equal, main, test
