@@ -48,7 +48,7 @@ impl Node {
         Ok(Client::builder([url]).root_certificates(roots).build()?)
     }
 
-    /// Accepts a connection, and reads the head of a request, unless the handshake fails.
+    /// Accepts a connection, answers a probe, and reads the next head, unless the handshake fails.
     fn accept(&self) -> JoinHandle<Option<Stream>> {
         let listener = self.listener.try_clone().unwrap();
         let connection = ServerConnection::new(Arc::clone(&self.config)).unwrap();
@@ -58,6 +58,10 @@ impl Node {
             while !head.ends_with(b"\r\n\r\n") {
                 stream.read_exact(&mut byte).ok()?;
                 head.extend(byte);
+                if head.starts_with(b"GET /livez") && head.ends_with(b"\r\n\r\n") {
+                    stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n").ok()?;
+                    head.clear();
+                }
             }
             Some(stream)
         })
