@@ -18,12 +18,13 @@ const PATIENCE_MIN = 1000;
 const DOUBLED_PATIENCE_MAX = 120_000;
 const PAUSE_MAX = 1000;
 const RETRY_AFTER_MAX = 10_000;
+const REPLICAS_MS = 5000; // A node holds the answer to a produce with `replicas` for that long.
 const UPLOAD_BYTES_PER_MS = 16; // An upload gets the time that it needs at this speed.
 const WARNING_PAUSE_MS = 30_000;
 const WARNINGS_REMEMBERED = 1000;
 const REFUSALS = [
   "no_leader", "busy", "shutting_down", "not_member", "disk_full", "slow", "wrong_cluster",
-  "out_of_reach",
+  "out_of_reach", "wrong_node",
 ];
 const LASTING_STATUSES = [400, 401, 403, 413, 501];
 
@@ -83,6 +84,12 @@ function isRefusal(error) {
 /** @param {unknown} error */
 const isInDoubt = (error) => error instanceof Unavailable && !isRefusal(error);
 
+/**
+ * A browser may send a request again after a lost answer, so another node may refuse only the copy.
+ * @param {any} error
+ */
+const mayBeResent = (error) => Boolean(globalThis.origin) && error?.type === "wrong_node";
+
 /** @param {string} target @param {Call} call */
 const isHeld = (target, call) => call.isHeld || /[?&](wait-for|replicas)=/.test(target);
 
@@ -104,13 +111,14 @@ function baseUrl(text) {
   return url.href.replace(/\/+$/, "");
 }
 
-/** @param {Call} call @param {any} error */
-function unknownOutcome({ remedy, key, onlyTrims }, error) {
+/** @param {Call} call @param {any} error @param {string} url Of the first attempt in doubt. */
+function unknownOutcome({ remedy, key, hasTag, onlyTrims }, error, url) {
   if (remedy) {
     const doubt = `the change may have been stored (${error.message}); ${remedy}`;
     return new UnknownOutcome(doubt, { ...error, cause: error });
   }
-  const advice = key ? "repeat it with this error's key" : "a key makes a retry safe";
+  const local = hasTag ? ` and local at ${url}, because another node may store them again` : "";
+  const advice = key ? `repeat it with this error's key${local}` : "a key makes a retry safe";
   const message = onlyTrims
     ? `the trim may have had its effect, or may still have it (${error.message})`
     : `the events may have been stored (${error.message}); ${advice}`;
@@ -166,8 +174,10 @@ export class Retries {
    * @param {number} first
    */
   patience(first) {
-    const most = Math.min(this.nodes.timeout, this.left, DOUBLED_PATIENCE_MAX);
-    const least = this.areRepeats ? Math.min(first, Math.max(this.left, PATIENCE_MIN)) : first;
+    // A repeat gets only its share, so that silent nodes leave time for the others.
+    const share = this.left / (this.areRepeats ? this.nodes.urls.length : 1);
+    const most = Math.min(this.nodes.timeout, share, DOUBLED_PATIENCE_MAX);
+    const least = this.areRepeats ? Math.min(first, Math.max(share, PATIENCE_MIN)) : first;
     return Math.max(least, Math.min(first * this.#factor, most));
   }
 
@@ -205,8 +215,9 @@ export class Retries {
       this.nodes.leave(url);
     }
     if (this.areRepeats) {
-      const { urls } = this.nodes;
-      this.url = urls[(urls.indexOf(url) + 1) % urls.length];
+      // The first one stays unless the node is silent, because it needs no other node there.
+      const { urls } = this.nodes, stays = !this.url && !isSilence(error);
+      this.url = stays ? url : urls[(urls.indexOf(url) + 1) % urls.length];
     }
     // Concurrent calls move the current node too, so this call may meet one node repeatedly.
     if (isBadCertificate(error.cause) || error.type === "wrong_cluster") {
@@ -385,11 +396,12 @@ export class Nodes {
     const { signal, key, timeout = this.timeout } = call;
     const headers = this.headers(call), tag = call.hasTag ? new Tag(this.tags) : undefined;
     const isRepeatable = !call.stores || (key !== undefined && !tag);
-    const deadline = call.deadline ?? performance.now() + timeout;
+    const wait = tag && isHeld(target, call) ? REPLICAS_MS : 0;
+    const deadline = (call.deadline ?? performance.now() + timeout) + wait;
     const retries = new Retries(this, call.isOptional ? 0 : timeout, signal);
     retries.deadline = call.deadline ?? retries.deadline;
     retries.isPatient ||= Boolean(call.isPatient);
-    let { body } = call, mayBeStored = false;
+    let { body } = call, doubtUrl = "";
     try {
       while (true) {
         const { url, release } = await this.takePlace(target, call, retries);
@@ -398,11 +410,11 @@ export class Nodes {
         try {
           isTagged = !isRepeatable && await this.#prepareChange(url, tag, retries, timeout);
           let ms = retries.patience(call.patience ?? Math.min(this.patience, timeout));
-          if (isTagged && !isHeld(target, call)) {
+          if (isTagged) {
             // A node that is merely slow gets all the time that the repeats do not need.
-            ms = mayBeStored ? ms : Math.max(deadline - performance.now() - REPEAT_MS, ms);
+            ms = Math.max(doubtUrl ? 0 : deadline - performance.now() - REPEAT_MS, wait + ms);
           } else if (!isRepeatable) {
-            ms = Math.max(mayBeStored ? retries.left : timeout, ms);
+            ms = Math.max(timeout, ms);
           }
           if (call.lateBody && !body) {
             await this.credentials.prepare(signal);
@@ -414,11 +426,8 @@ export class Nodes {
           tag?.releaseLane();
           return answer;
         } catch (error) {
-          if (isTagged && exchange && tag?.noteOtherNode(exchange, error)) {
-            continue;
-          }
-          if (call.stores && exchange && isInDoubt(error)) {
-            mayBeStored = true;
+          if (call.stores && exchange && (isInDoubt(error) || mayBeResent(error))) {
+            doubtUrl ||= url;
             if (isTagged) {
               tag?.noteDoubt();
               retries.beginRepeats(deadline);
@@ -426,6 +435,9 @@ export class Nodes {
               this.leave(url);
               throw error;
             }
+          }
+          if (isTagged && exchange && tag?.noteOtherNode(exchange, error)) {
+            continue;
           }
           if (Object(error).type === TOKEN_FAILURE && call.outwaitsToken?.()) {
             retries.extend(timeout);
@@ -443,10 +455,10 @@ export class Nodes {
       }
     } catch (/** @type {any} */ error) {
       const isSettled = error instanceof VersionConflict && error.expectation === "too_low";
-      if (!mayBeStored || (isSettled && key !== undefined) || signal?.aborted) {
+      if (!doubtUrl || (isSettled && key !== undefined) || signal?.aborted) {
         throw error;
       }
-      throw unknownOutcome(call, error);
+      throw unknownOutcome(call, error, doubtUrl);
     }
   }
 
@@ -484,11 +496,11 @@ export class Nodes {
    */
   async takePlace(target, call, retries) {
     const choose = () => retries.url ?? this.choose();
-    if (call.isUnpooled || isHeld(target, call)) {
+    // A repeat in the pool would hold up other calls.
+    if (call.isUnpooled || retries.areRepeats || isHeld(target, call)) {
       return { url: choose(), release() {} };
     }
-    const isOptional = call.isOptional && !retries.areRepeats;
-    const deadline = isOptional ? performance.now() + this.patience : retries.deadline;
+    const deadline = call.isOptional ? performance.now() + this.patience : retries.deadline;
     while (true) {
       const url = choose(), pool = this.pools[url], ticket = pool.enter();
       const release = () => pool.leave(ticket);

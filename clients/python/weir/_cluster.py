@@ -138,6 +138,7 @@ class Attempts:
     """The attempts at one request. They end `timeout` after the start or the last `reset`."""
 
     before_sending: Callable[[], None] | None = None  # called when an attempt has its place
+    _repeat_at: Node | None = None  # the node for the next repeat of a tag, which needs no place
 
     def __init__(
         self,
@@ -178,7 +179,7 @@ class Attempts:
     def _choose(self) -> Node:
         return self._cluster.choose()
 
-    def _leave(self, node: Node) -> None:
+    def _leave(self, node: Node, error: Exception) -> None:
         self._cluster.leave(node)
 
     async def failed(self, node: Node, error: Exception) -> None:
@@ -192,7 +193,7 @@ class Attempts:
         self._count += 1
         self._timeouts += isinstance(error, TimeoutError)
         self._denials.clear()  # an outage may outlast several tokens
-        self._leave(node)
+        self._leave(node, error)
         # Concurrent calls move the current node too, so this call may meet one node repeatedly.
         if isinstance(error, ssl.SSLCertVerificationError | WrongCluster):
             self._hopeless.add(node)
@@ -310,7 +311,8 @@ class Attempts:
     async def _attempt(self, request: Request, once: bool, streams: bool) -> tuple[Exchange, Any]:
         """Makes one attempt, in a place of the node's pool if the request needs one."""
         is_held = self._wait > 0 or request.query.get("wait-for")
-        is_pooled = not (is_held or request.is_for_worker or request.query.get("follow"))
+        is_urgent = request.is_for_worker or self._repeat_at
+        is_pooled = not (is_held or is_urgent or request.query.get("follow"))
         while True:
             node = self._choose()
             with node.pool.queue() if is_pooled else contextlib.nullcontext() as ticket:
@@ -410,10 +412,14 @@ class Attempts:
         return AttemptError(exchange.node, WeirError(THROTTLED, 429), False)
 
 
-def unknown_outcome(error: WeirError, key: str | None, only_trims: bool = False) -> UnknownOutcome:
+def unknown_outcome(
+    error: WeirError, key: str | None, only_trims: bool = False, local_url: str = ""
+) -> UnknownOutcome:
     detail = f"the events may have been stored: {error}; a key makes a retry safe"
     if key is not None:
         detail = f"the events may have been stored: {error}; try again with key={key!r}"
+        if local_url:
+            detail += f" and local=True at {local_url}, because another node may store them again"
     elif only_trims:
         detail = f"the trim may have had its effect, or may still have it: {error}"
     unknown = UnknownOutcome(detail, error.status, error.type)

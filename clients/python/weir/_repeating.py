@@ -37,7 +37,7 @@ class TaggedAttempts(Attempts):
     _is_tagged = False  # the current attempt
     _expected: str | None = None  # the node that the current attempt names
     _earlier: tuple[str | None, ...] = ()  # the nodes of the attempts in doubt; None is any node
-    _repeat_at: Node | None = None
+    _doubt_url = ""  # of the first attempt in doubt
 
     async def store(self, request: Request, key: str | None = None) -> tuple[int, Any]:
         """Returns status and JSON."""
@@ -46,7 +46,7 @@ class TaggedAttempts(Attempts):
         except WeirError as error:
             if not self._earlier:
                 raise
-            raise unknown_outcome(error, key) from error
+            raise unknown_outcome(error, key, local_url=self._doubt_url) from error
         if self._lane:
             self._cluster.idle_lanes.append((self._lane, self._number, time.time(), os.getpid()))
         return exchange.status, answer
@@ -62,16 +62,19 @@ class TaggedAttempts(Attempts):
     def _choose(self) -> Node:
         return self._repeat_at or super()._choose()
 
-    def _leave(self, node: Node) -> None:
+    def _leave(self, node: Node, error: Exception) -> None:
         """Repeats take their own turns, or they would lead other calls back to the failed node."""
         if not self._repeat_at:
-            super()._leave(node)
+            super()._leave(node, error)
         if self._earlier:
-            self._repeat_at = self._cluster.after(node)
+            # The first one stays unless the node is silent, because it needs no other node there.
+            stays = not self._repeat_at and not isinstance(error, TimeoutError)
+            self._repeat_at = node if stays else self._cluster.after(node)
 
     async def _prepare_node(self, node: Node) -> None:
         if self._earlier:
-            self.silence = min(self.silence, max(self._left(), REPEAT_SILENCE_SECONDS_MIN))
+            share = self._left() / len(self._cluster.nodes)  # silent nodes must not use it all
+            self.silence = min(self.silence, max(share, REPEAT_SILENCE_SECONDS_MIN))
         if node.uuid is None or (self._earlier and not node.uuid):
             await self._ask_uuid(node)
         self._is_tagged = bool(node.uuid)
@@ -137,6 +140,7 @@ class TaggedAttempts(Attempts):
 
     def _note_doubt(self, node: Node, error: Exception, once: bool) -> None:
         if not self._earlier:
+            self._doubt_url = node.url
             self._deadline = min(self._deadline, time.monotonic() + REPEAT_SECONDS)
             self._is_optional = self._outwaits_429 = False
             if self.on_doubt:

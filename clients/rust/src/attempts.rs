@@ -69,12 +69,14 @@ pub(crate) struct Attempts {
     started: Instant,
     /// The index of the node of the last attempt.
     node: usize,
+    /// The index of the node of the next repeat.
+    next: usize,
     count: usize,
     /// The last failure of each node.
     failures: BTreeMap<usize, Failure>,
     is_repeatable: bool,
-    /// An attempt may have had its effect.
-    is_in_doubt: bool,
+    /// The index of the first node at which an attempt may have had its effect.
+    suspect: Option<usize>,
 }
 
 impl Attempts {
@@ -93,10 +95,11 @@ impl Attempts {
             silence: client.0.silence().min(timeout / 2),
             started: Instant::now(),
             node: 0,
+            next: 0,
             count: 0,
             failures: BTreeMap::new(),
             is_repeatable: true,
-            is_in_doubt: false,
+            suspect: None,
         }
     }
 
@@ -138,7 +141,9 @@ impl Attempts {
     }
 
     pub fn limits(&self) -> Limits {
-        let most = if self.is_repeat() { self.left().max(REPEAT_TIME_MIN) } else { self.silence };
+        // A repeat gets only its share of the time, so that silent nodes leave some for the others.
+        let share = || self.left() / self.cluster.nodes.len() as u32;
+        let most = if self.is_repeat() { share().max(REPEAT_TIME_MIN) } else { self.silence };
         let mut limits = Limits::uniform(self.silence.min(most));
         if self.cluster.nodes.len() > self.count.max(1) {
             limits.connect = limits.connect.min(FIRST_CONNECT_TIME_MAX);
@@ -176,10 +181,14 @@ impl Attempts {
         let result = self.call(request).await.inspect(|_| self.cluster.keep_lane(self.tag.take()));
         result.map_err(|error| {
             // An earlier attempt may still be stored, unless the version is too high for it now.
-            if !self.is_in_doubt || error.problem().expectation.as_deref() == Some("too_low") {
-                return error;
-            }
+            let is_passed = error.problem().expectation.as_deref() == Some("too_low");
+            let Some(suspect) = self.suspect.filter(|_| !is_passed) else { return error };
             let detail = match &key {
+                Some(key) if self.tag.is_some() => format!(
+                    "{error}; the events may be stored: retry with key {key:?} and local() at {}, \
+                     because another node may store them again",
+                    self.cluster.nodes[suspect].url
+                ),
                 Some(key) => format!("{error}; the events may be stored: retry with key {key:?}"),
                 None => format!("{error}; {doubt}"),
             };
@@ -225,7 +234,7 @@ impl Attempts {
                     (refused, has_rechecked) = (None, true);
                 }
                 _ if error.code() == Some("unsettled") => {
-                    self.is_in_doubt = true;
+                    self.suspect.get_or_insert(self.node);
                     return Err(error);
                 }
                 None | Some(400 | 401 | 403 | 413 | 501) => return Err(error),
@@ -274,11 +283,7 @@ impl Attempts {
             self.left().saturating_add(self.wait())
         };
         // A repeat in the pool would hold up other calls.
-        self.node = if is_repeat {
-            (self.node + 1) % self.cluster.nodes.len()
-        } else {
-            self.cluster.choose()
-        };
+        self.node = if is_repeat { self.next } else { self.cluster.choose() };
         let node = &self.cluster.nodes[self.node];
         let _place = match role {
             // The first place cannot block the others, so a lone caller is spared a task.
@@ -331,7 +336,7 @@ impl Attempts {
             return Err(error);
         }
         let was_repeat = self.is_repeat();
-        self.is_in_doubt |= failure.is_in_doubt();
+        self.suspect = self.suspect.or(failure.is_in_doubt().then_some(self.node));
         if let Some(tag) = self.tag.as_mut().filter(|_| failure.is_in_doubt()) {
             tag.note_loss();
         }
@@ -344,13 +349,16 @@ impl Attempts {
         if !was_repeat {
             self.cluster.leave(self.node);
         }
+        // The first one stays unless the node is silent, because it needs no other node there.
+        let stays = !was_repeat && !matches!(failure, Failure::Silent { .. });
+        self.next = if stays { self.node } else { (self.node + 1) % nodes.len() };
         self.failures.insert(self.node, failure);
         self.count += 1;
 
         let hopeless = self.failures.values().filter(|each| matches!(each, Failure::Hopeless(_)));
         if self.left().is_zero()
             || hopeless.count() == nodes.len()
-            || (self.is_in_doubt && !self.is_repeatable && !self.is_repeat())
+            || (self.suspect.is_some() && !self.is_repeatable && !self.is_repeat())
         {
             return Err(self.unavailable());
         }

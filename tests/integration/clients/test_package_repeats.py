@@ -4,8 +4,11 @@
 import contextlib
 import itertools
 import re
+import select
+import socket
 import threading
 import time
+from types import SimpleNamespace
 
 from harness.balancer import (
     BAD_GATEWAY,
@@ -94,6 +97,66 @@ def repeats_a_produce_wherever_its_answer_is_cut_or_withheld(folder: str, packag
         expect_equal(client.ask("produce", namespace="/b", data="x")["id"], id_of(node, "/b"))
         age = line.attempts[-1].age_ms / 1000
         expect(MOMENT <= age <= time.monotonic() - began + 0.1, "a wrong age", age)
+
+
+@scenario
+def repeats_at_the_first_address_while_the_others_are_silent(folder: str, package: str) -> None:
+    node = Server(folder)
+    with (
+        Balancer(node) as line,
+        socket.create_server(("127.0.0.1", 0)) as second,
+        socket.create_server(("127.0.0.1", 0)) as third,
+    ):
+        silent = [SimpleNamespace(port=each.getsockname()[1]) for each in (second, third)]
+        # In the second case the first repeat fails too, as at a node that restarts.
+        for fates, tried in ([LOST_ANSWER], []), ([LOST_ANSWER, LOST_REQUEST], [second, third]):
+            line.plan(*fates)
+            namespace = f"/{len(fates)}"
+            produced = Client(package, line, *silent).ask("produce", namespace=namespace, data="x")
+            expect_equal((produced["id"], produced["repeated"]), (id_of(node, namespace), True))
+            expect_equal(select.select([second, third], [], [], 0)[0], tried, "tried addresses")
+
+
+@scenario
+def repeats_elsewhere_after_a_timeout_also_with_replicas(folder: str, package: str) -> None:
+    node = Server(folder)
+    with Balancer(node) as first, Balancer(node) as other:
+        first.plan(WITHHELD_ANSWER)
+        client = Client(package, first, other, timeout=4 * MOMENT)
+        produced = client.ask("produce", namespace="/a", data="x", replicas=1)
+        expect_equal((produced["id"], produced["repeated"]), (id_of(node, "/a"), True))
+        expect_equal((len(first.attempts), len(other.attempts)), (1, 1), "attempts")
+
+
+@scenario
+def an_unknown_outcome_names_the_address_for_a_local_key(folder: str, package: str) -> None:
+    node = Server(folder)
+    with Balancer(node) as busy, Balancer(node) as first, Balancer(node) as last:
+        busy.plan(then=refusal(503, "busy"))
+        first.plan(then=LOST_ANSWER)
+        last.plan(then=refusal(520, "unsettled"))
+        event = {"namespace": "/a", "data": "x", "key": "k", "local": True}
+        error = Client(package, busy, first, last).fails("UnknownOutcome", "produce", **event)
+        advice = rf"(?i)key.* and .*local.* at http://127.0.0.1:{first.port}, because another node"
+        expect(re.search(advice, error["detail"]), "wrong advice", error)
+
+
+@scenario
+def repeats_need_no_place_in_the_pool(folder: str, package: str) -> None:
+    node = Server(folder)
+    callers = [[{"namespace": "/a", "data": key, "key": key, "local": True}] for key in "12"]
+
+    def fate(attempt: Attempt) -> Fate:
+        if not attempt.is_repeat:
+            return LOST_ANSWER
+        wait_until(lambda: sum(each.is_repeat for each in line.attempts) > 1, "two repeats", 20)
+        return PASS
+
+    with Balancer(node) as line:
+        line.fate = fate
+        start(client := Client(package, line, max_connections=1), callers)
+        expect_equal(failures(outcomes(client, callers)), [], "failures")
+        expect_equal(len(line.attempts), 4, "attempts")
 
 
 @scenario
