@@ -43,11 +43,13 @@ static int64_t wait_max_ms(struct world *world, const struct default_answer *ans
             world->options.mixed_timeouts ? MIXED_TIMEOUT_MS_MAX : CLUSTER_TIMEOUT_MS_DEFAULT;
         return timeout_ms + allowance_ms;
     }
-    if (book->one_copy[answer->machine].stored_ns <= health->heard_ns) {
+    if (answer->told->nodes_durable < 2 &&
+        book->one_copy[answer->machine].stored_ns <= health->heard_ns) {
         book->one_copy[answer->machine].stored_ns = stored_ns;
         book->one_copy[answer->machine].answered_ns = world->schedule.now.ns;
     }
-    bool has_paused = book->one_copy[answer->machine].answered_ns < stored_ns;
+    bool has_paused = book->one_copy[answer->machine].stored_ns > health->heard_ns &&
+                      book->one_copy[answer->machine].answered_ns < stored_ns;
     return has_paused ? SLACK_MS : PAUSE_MS + allowance_ms;
 }
 

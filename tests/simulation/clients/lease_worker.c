@@ -91,15 +91,22 @@ static void complain_of(const struct lease_worker *worker, const char *what, str
 
 // --- The end of a request ----------------------------------------------------------------------
 
+enum { LONG_HISTORY_EVENTS = 20000 };
+
 // Without attached consumers, the workers are quick enough to get many events during the faults.
 static int64_t choose_pause_ms(struct lease_worker *worker)
 {
     bool has_work = worker->leased_count > 0;
+    bool is_busy = has_work || worker->open == REQUEST_SETTLE;
     bool is_quick = worker->ledger->consumers_count == 0;
     if (has_work && misbehaves(worker, is_quick ? 1 : 10)) {
         return between(worker, 1, 3 * (int64_t)worker->ledger->definition.ack_wait_ms);
     }
-    return between(worker, 1, is_quick && (has_work || worker->open == REQUEST_SETTLE) ? 20 : 200);
+    const struct world *world = worker->client.world;
+    if (world->is_calm && world->history.events > LONG_HISTORY_EVENTS && is_busy) {
+        return 1; // or the worker's own pauses would outlast the time for coming to rest
+    }
+    return between(worker, 1, is_quick && is_busy ? 20 : 200);
 }
 
 static void end_request(struct lease_worker *worker)
