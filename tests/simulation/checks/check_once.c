@@ -184,6 +184,14 @@ void once_judge_double(struct world *world, uint32_t number, const struct machin
 
 // --- Answers -----------------------------------------------------------------------------------
 
+// Such a node issues its own counters again.
+static bool has_lied_between(const struct world *world, const struct history_produce *earlier,
+                             const struct history_produce *later)
+{
+    return earlier->told.actor == later->told.actor &&
+           world->health.machines[later->machine].lied_ns > earlier->stored_ns;
+}
+
 void once_check_order(struct world *world, uint32_t number)
 {
     const struct history *history = &world->history;
@@ -195,7 +203,8 @@ void once_check_order(struct world *world, uint32_t number)
         const struct history_produce *later = i < number ? acked : other;
         if (other->state == PRODUCE_ACKED && other->writer == acked->writer &&
             other->pipeline == acked->pipeline && !earlier->may_be_overtaken &&
-            event_id_compare(earlier->told, later->told) > 0) {
+            event_id_compare(earlier->told, later->told) > 0 &&
+            !has_lied_between(world, earlier, later)) {
             world_violation(world, "tags",
                             "produce %u has the id %" PRIu64 ".%u, but produce %u, which its "
                             "client sent later, has %" PRIu64 ".%u",
