@@ -387,7 +387,10 @@ static bool fault_poison(struct faults *faults)
     faults->was_poisoned = true;
     faults->poisoned = machine->index;
     machine->is_poisoned = true;
-    machine->store->commit->clock += world->age_ms * COUNTERS_PER_MS_MAX + ((uint64_t)1 << 50);
+    // To a node that starts with its clock ten years ahead, the log seems that much older.
+    bool has_wrong_clocks = world->options.wrong_clock || world->options.clock_jumps;
+    uint64_t jump = (uint64_t)1 << (has_wrong_clocks ? 54 : 50);
+    machine->store->commit->clock += world->age_ms * COUNTERS_PER_MS_MAX + jump;
     schedule_set(&world->schedule, &faults->end_poison, world_after_ms(world, 4000));
     return true;
 }
