@@ -553,7 +553,7 @@ static int judge_request(struct http *http, struct http_request *request)
     }
     err = check_client(http, request);
     if (err == 0) {
-        err = http_node_check(http, &request->head);
+        err = http_node_check(http, request);
     }
     if (err != 0) {
         return err;

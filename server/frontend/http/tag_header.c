@@ -74,21 +74,26 @@ int http_tag_read(struct http *http, struct http_request *request, struct produc
     return 0;
 }
 
-int http_node_check(struct http *http, const struct http_head *head)
+int http_node_check(struct http *http, const struct http_request *request)
 {
     static const struct http_problem wrong_node = {421, "wrong_node"};
-    struct bytes named = http_header_find(head, HTTP_IF_NODE);
+    struct bytes named = http_header_find(&request->head, HTTP_IF_NODE);
     struct uuid wanted;
+    struct bytes rest;
     if (named.data == NULL) {
         return 0;
     }
-    if (!parse_uuid(named, &wanted)) {
+    bool is_valid = parse_uuid(named, &wanted);
+    if (is_valid && uuid_equal(&wanted, service_node(http->config.service))) {
+        return 0;
+    }
+    if (!http_route_find(request->head.verb, request->target.raw_path, &rest)) {
+        return 0; // 404 and 405 come before a condition
+    }
+    if (!is_valid) {
         return http_answer_problem(http, &HTTP_BAD_REQUEST,
                                    HTTP_IF_NODE " must be the uuid of a node, as in the header "
                                                 "Weir-Node of an answer");
-    }
-    if (uuid_equal(&wanted, service_node(http->config.service))) {
-        return 0;
     }
     http->is_unsubmitted_produce = false; // it is how a client finds a balancer, and not a refusal
     return http_answer_problem(http, &wrong_node,

@@ -10,4 +10,4 @@ int http_tag_read(struct http *http, struct http_request *request,
                   struct produce_tag *tag_out) MUST_CHECK;
 
 // HTTP_ANSWERED if the request expects another node.
-int http_node_check(struct http *http, const struct http_head *head) MUST_CHECK;
+int http_node_check(struct http *http, const struct http_request *request) MUST_CHECK;

@@ -94,6 +94,7 @@ def malformed_tags_and_other_nodes_are_refused(folder):
     other = post(server, "/events/a", "x", {"If-Weir-Node": str(uuid.uuid4())}, 421)
     expect_equal(other.json()["type"], "urn:weir:wrong_node", "the type")
     expect_equal(other.headers["weir-node"], name_of(server), "the node")
+    ask(server, "PUT", "/events/a", "x", {"If-Weir-Node": str(uuid.uuid4())}, 405)
     expect_equal(stored(server), [], "the events")
 
 
