@@ -36,7 +36,7 @@ KNOWN = [
 ]
 VARYING = re.compile(
     r"_ms$|_us$|_bytes$|_seconds$|^(version|format|connections|subscriptions|index_behind|"
-    r"frontier|promised|held|claimed|checked|checksum|total|detail|remark)$"
+    r"frontier|promised|held|claimed|checked|checksum|total|detail|remark|run)$"
 )
 
 

@@ -87,9 +87,15 @@ def a_subscription_goes_on_behind_what_was_done(folder, version):
     expect_equal(got, left, "events that were left")
 
 
-def check_session(folder, weir, program):
+def check_session(folder, weir, program, founder=None):
     recorded = session.load(os.path.join(DATA, PREVIOUS, "session.json"))
     server = Server(folder, start=False)
+    if founder:
+        recorded = [step for step in recorded if step["run"] != "weir cluster upgrade --yes"]
+        server.program = founder
+        server.start()
+        server.weir("consume", "-n", "/a")  # it waits until a cluster is founded
+        server.stop()
     server.program = program
     server.start()
     session.expect_same(recorded, session.play(recorded, server.port, weir, program, folder))
@@ -102,7 +108,8 @@ def scripts_get_the_same_answers(folder):
 
 @slow_test
 def the_old_command_gets_the_same_answers_from_a_new_server(folder):
-    check_session(folder, Programs().weir, SERVER)
+    """The cluster keeps the old format, because the old command cannot back up the next one."""
+    check_session(folder, Programs().weir, SERVER, founder=Programs().server)
 
 
 @slow_test
