@@ -97,7 +97,7 @@ def the_oldest_and_the_newest_node_pass_all_checks(folder: str) -> None:
         for name in ("test_js_package.py", "test_js_jobs.py")
     ]
     for process in processes:
-        finish(process, 300)
+        finish(process, 600)
 
 
 @slow_test

@@ -34,6 +34,7 @@ KNOWN = [
     (re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"), "UUID"),
     (re.compile(r"127\.0\.0\.1:\d+"), "ADDRESS"),
 ]
+HEARTBEAT = '{"mark":"heartbeat",'  # a read that takes several steps may send one at any time
 VARYING = re.compile(
     r"_ms$|_us$|_bytes$|_seconds$|^(version|format|connections|subscriptions|index_behind|"
     r"frontier|promised|held|claimed|checked|checksum|total|detail|remark|run)$"
@@ -158,6 +159,8 @@ def compare_step(recorded, now):
     if recorded["status"] and recorded["stderr"] and not now["stderr"]:
         yield "says nothing about its failure"
     old, new = recorded["stdout"], now["stdout"]
+    if not any(HEARTBEAT in line for line in old):
+        new = [line for line in new if HEARTBEAT not in line]
     how = recorded.get("text", "same")
     if how == "any":
         if old and not new:
