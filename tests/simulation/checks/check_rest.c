@@ -132,18 +132,22 @@ static bool have_frontiers_reached(const struct world *world, uint64_t counter)
     return true;
 }
 
-// A frontier that moves can make subscriptions write checkpoints. So the events that exist now must
-// be stable within the bound, and those that are written meanwhile within a second one.
+enum { TIMER_ROUNDS_MAX = 10 };
+
+// A frontier that moves can make subscriptions write checkpoints, and timers may still fire. So the
+// events that exist now must be stable within the bound, and those that are written meanwhile
+// within the next one.
 bool check_becomes_stable(struct world *world, int64_t bound_ms)
 {
-    uint64_t highest = highest_counter(world);
-    if (world_pass_until(world, is_all_stable, bound_ms, POLL_MS) >= 0) {
-        return true;
-    }
-    if (!have_frontiers_reached(world, highest)) {
-        report_unstable(world, bound_ms);
-    } else if (world_pass_until(world, is_all_stable, bound_ms, POLL_MS) < 0) {
-        report_unstable(world, 2 * bound_ms);
+    const int64_t rounds = world->options.timers ? TIMER_ROUNDS_MAX : 2;
+    for (int64_t round = 1; round <= rounds && !world->violation.check; round++) {
+        uint64_t highest = highest_counter(world);
+        if (world_pass_until(world, is_all_stable, bound_ms, POLL_MS) >= 0) {
+            return true;
+        }
+        if (round == rounds || !have_frontiers_reached(world, highest)) {
+            report_unstable(world, round * bound_ms);
+        }
     }
     return !world->violation.check;
 }
