@@ -15,16 +15,26 @@ from harness.weir_test import CLI, SERVER, Failure, Process
 from harness.weir_test import expect, expect_equal, main, slow_test, wait_until
 
 SUBSCRIPTION = "jobs"
+MAY_BE_DOUBLED = 14
 
 
 @contextlib.contextmanager
 def cluster_of(folder, *programs):
-    """Nodes 1, 2, ... that run these servers."""
+    """Nodes 1, 2, ... that run these servers, in a cluster that old ones can join."""
     with Cluster(folder, len(programs), start=False) as cluster:
         for number, program in enumerate(programs, 1):
             set_up(cluster[number], program)
         cluster.start()
+        if programs[0] == SERVER:
+            set_formats(cluster, 4)
         yield cluster
+
+
+def set_formats(cluster, number):
+    for node in cluster.nodes.values():
+        node.stop()
+        node.set_format(number)
+    cluster.start()
 
 
 def set_up(node, program):
@@ -65,11 +75,12 @@ class Producer:
         self.is_wanted = False
         self.thread.join()
         self.process.popen.stdin.close()
-        said = self.process.stderr
-        expect_equal(self.process.wait(30), 0, f"exit of a producer that said {said.text()}")
+        status, said = self.process.wait(30), self.process.stderr.text()
+        named = re.findall(r"lines? (\d+)(?: to (\d+))? may be stored twice", said)
+        expect_equal(status, MAY_BE_DOUBLED if named else 0, f"exit of a producer that said {said}")
         ids = self.process.stdout.lines()
         expect_equal(len(ids), self.sent, "lines that were acknowledged")
-        return ids, sum(map(int, re.findall(r"(\d+) events? (?:was|were) sent again", said.text())))
+        return ids, sum(int(last or first) - int(first) + 1 for first, last in named)
 
 
 class Load:
@@ -127,10 +138,7 @@ def check_upgrade(folder, first_format):
     """Node 1 is upgraded and goes back. Then all nodes are upgraded."""
     programs = Programs()
     with cluster_of(folder, *[programs.server] * 3) as cluster:
-        for node in cluster.nodes.values():
-            node.stop()
-            node.set_format(first_format)
-        cluster.start()
+        set_formats(cluster, first_format)
         wait_for_formats(cluster, first_format)
         load = Load(cluster, programs)
         load.produce()
