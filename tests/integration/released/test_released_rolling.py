@@ -38,7 +38,7 @@ from upgrade_load import PATIENCE, Producer, check_copies, expect_same, hosts_of
 
 Event = dict[str, Any]
 
-NEWEST_FORMAT = 4
+NEWEST_FORMAT = 5
 ADMIN_TOKEN = "weir_" + "A" * 43
 INPUT = ("-n", "/in/**")
 PACE = 10
