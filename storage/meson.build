@@ -45,6 +45,7 @@ storage_sources = files(
   'commit/records.c',
   'commit/recovery.c',
   'commit/recovery_families.c',
+  'commit/recovery_strands.c',
   'disk/disk.c',
   'disk/disk_get_many.c',
   'disk/disk_rocksdb.c',
