@@ -64,7 +64,7 @@ static void check_acked(struct producer *producer, uint32_t number,
     }
 }
 
-// What waited for other events sorts behind them.
+// A produce that waited for other events must get a higher id than they have.
 static void check_above(struct producer *producer, uint32_t number, uint64_t above)
 {
     struct event_id told = producer->world->history.produces[number].told;
@@ -76,7 +76,7 @@ static void check_above(struct producer *producer, uint32_t number, uint64_t abo
     }
 }
 
-// What a token writes it had a right to when it was sent.
+// The token must have had the right to write these events when they were sent.
 static void check_rights(const struct producer *producer, const struct outstanding *outstanding)
 {
     const struct world *world = producer->world;

@@ -24,7 +24,7 @@ struct outstanding {
     bool has_many_nodes;    // a repeat names none
 };
 
-// What becomes of the attempts on a connection.
+// How the attempts of a connection are delivered.
 enum delivery { DELIVERY_DIRECT, DELIVERY_LATE, DELIVERY_TWICE };
 
 struct producer {
