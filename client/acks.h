@@ -5,7 +5,7 @@
 #include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
-#include "proto/model/position.h"
+#include "proto/model/subscriptions/position.h"
 
 enum { ACK_REASON_BYTES_MAX = 200 };
 

@@ -4,8 +4,8 @@
 #include "client/acks.h"
 #include "client/definition.h"
 #include "client/handed.h"
-#include "proto/model/subscription_event.h"
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
+#include "proto/model/subscriptions/subscription_event.h"
 
 struct standing;
 

@@ -1,8 +1,8 @@
-// The tags of a client's plain produces (proto/model/produce_tag.h).
+// The tags of a client's plain produces (proto/model/requests/produce_tag.h).
 #pragma once
 
 #include "proto/base/instant.h"
-#include "proto/model/produce_tag.h"
+#include "proto/model/requests/produce_tag.h"
 
 // The lanes of the current connection. Zero-initialised, it has none.
 struct lanes {

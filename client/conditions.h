@@ -4,7 +4,7 @@
 
 #include "client/core/batch.h"
 #include "client/weir.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 
 // Reads and checks the conditions, which then point into the program's memory. They are all zero
 // for a plain produce. ERR_INVALID and ERR_UNSUPPORTED, with a reason.

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client/weir.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 
 // Owns `texts`, into which the views point. Zero-initialised is empty.
 struct definition {

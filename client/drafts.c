@@ -5,8 +5,8 @@
 #include "client/size.h"
 #include "proto/base/limits.h"
 #include "proto/base/utf8.h"
-#include "proto/model/namespace.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/removal/ttl.h"
 
 static struct bytes bytes_from(struct weir_bytes bytes)
 {

@@ -3,7 +3,7 @@
 
 #include "client/core/events.h"
 #include "client/weir.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 
 static inline struct weir_bytes event_view_bytes(struct bytes bytes)
 {

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "proto/base/err.h"
-#include "proto/model/event_id.h"
-#include "proto/model/position.h"
+#include "proto/model/events/event_id.h"
+#include "proto/model/subscriptions/position.h"
 
 // A ring of runs of consecutive events. Zero-initialised it keeps nothing.
 struct handed {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client/weir.h"
-#include "proto/model/attribute_match.h"
+#include "proto/model/reading/attribute_match.h"
 
 struct wanted_attributes {
     const struct weir_attribute *all;

@@ -8,8 +8,8 @@
 
 #include "client/drafts.h"
 #include "client/size.h"
-#include "proto/model/timer.h"
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/numbered/transaction.h"
 
 static_assert(WEIR_PARTS_MAX == (int)STEPS_MAX, "the limit is the protocol's");
 

@@ -4,7 +4,7 @@
 
 #include "client/core/batch.h"
 #include "client/weir.h"
-#include "proto/model/reply.h"
+#include "proto/model/requests/reply.h"
 
 struct produces_call;
 

@@ -16,7 +16,7 @@
 #include "client/drafts.h"
 #include "client/produces_state.h"
 #include "proto/base/limits.h"
-#include "proto/model/error_text.h"
+#include "proto/model/requests/error_text.h"
 
 enum { TICKETS_FIRST = 256, SPARE_BYTES_MAX = 1024 * 1024 };
 

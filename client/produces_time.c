@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "client/produces_state.h"
-#include "proto/model/error_text.h"
+#include "proto/model/requests/error_text.h"
 
 static bool is_unfinished_conditional(const struct outgoing *outgoing)
 {

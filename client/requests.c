@@ -11,7 +11,7 @@
 #include "client/size.h"
 #include "client/standing.h"
 #include "proto/base/limits.h"
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "proto/wire/message.h"
 
 struct kept {

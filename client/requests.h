@@ -6,9 +6,9 @@
 #include "client/roster.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
-#include "proto/model/rights.h"
-#include "proto/model/token.h"
-#include "proto/model/uuid.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/access/token.h"
+#include "proto/model/cluster/uuid.h"
 
 enum { ASKED_MAX = 1024 }; // together, those whose result waits to be taken included
 

@@ -5,17 +5,17 @@
 #include "client/result.h"
 
 #include "client/event_view.h"
-#include "proto/model/access_event.h"
-#include "proto/model/alarm.h"
-#include "proto/model/client_row.h"
-#include "proto/model/cluster_row.h"
-#include "proto/model/follower.h"
-#include "proto/model/follower_names.h"
-#include "proto/model/format.h"
-#include "proto/model/namespace_row.h"
-#include "proto/model/rights_text.h"
-#include "proto/model/skipped_jobs.h"
-#include "proto/model/subscription_row.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/access/client_row.h"
+#include "proto/model/access/rights_text.h"
+#include "proto/model/cluster/alarm.h"
+#include "proto/model/cluster/cluster_row.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/reading/namespace_row.h"
+#include "proto/model/subscriptions/follower.h"
+#include "proto/model/subscriptions/follower_names.h"
+#include "proto/model/subscriptions/skipped_jobs.h"
+#include "proto/model/subscriptions/subscription_row.h"
 
 static_assert(WEIR_UUID_TEXT_SIZE == UUID_TEXT_LENGTH + 1, "a uuid fits");
 static_assert(WEIR_MEMBER_RETIRED == (int)CLUSTER_RETIRED &&

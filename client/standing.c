@@ -8,8 +8,8 @@
 #include "client/matches.h"
 #include "client/size.h"
 #include "proto/base/limits.h"
-#include "proto/model/glob.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum { OPEN_PRODUCE_WAIT_MS = 20000 };
 

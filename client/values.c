@@ -4,12 +4,12 @@
 #include <string.h>
 
 #include "client/weir.h"
-#include "proto/model/event.h"
-#include "proto/model/glob.h"
-#include "proto/model/namespace.h"
-#include "proto/model/resume_cursor.h"
-#include "proto/model/ttl.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/reading/resume_cursor.h"
+#include "proto/model/removal/ttl.h"
 
 static_assert(WEIR_ERR_MEMORY == (int)ERR_MEMORY && WEIR_ERR_IO == (int)ERR_IO &&
                   WEIR_ERR_CORRUPT == (int)ERR_CORRUPT && WEIR_ERR_INVALID == (int)ERR_INVALID &&

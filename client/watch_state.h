@@ -3,7 +3,7 @@
 
 #include "client/roster.h"
 #include "proto/base/instant.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct weir;
 

@@ -2,8 +2,8 @@
 
 #include "client/size.h"
 #include "client/weir_state.h"
-#include "proto/model/access_event.h"
-#include "proto/model/rights_text.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/access/rights_text.h"
 
 static_assert(WEIR_ACCESS_LIST == (int)ACCESS_LIST && WEIR_ACCESS_ADD == (int)ACCESS_ADD &&
                   WEIR_ACCESS_CHANGE == (int)ACCESS_CHANGE &&

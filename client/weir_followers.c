@@ -2,7 +2,7 @@
 
 #include "client/size.h"
 #include "client/weir_state.h"
-#include "proto/model/follower.h"
+#include "proto/model/subscriptions/follower.h"
 
 static int keep_reason(struct asked *asked, const char *text, struct bytes *kept_out)
 {

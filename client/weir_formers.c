@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "client/weir_state.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 static int format_seals(struct connection_news *made, struct bytes encoded)
 {

@@ -7,7 +7,7 @@
 #include "client/result.h"
 #include "client/weir_state.h"
 #include "proto/base/prefetch.h"
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 
 static void tell_made(struct weir *weir, const struct reply_hello *hello, const struct uuid *node)
 {

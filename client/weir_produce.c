@@ -4,7 +4,7 @@
 #include "client/size.h"
 #include "client/weir_state.h"
 #include "proto/base/limits.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 int weir_refused(struct weir *weir, int err, const struct reason *reason)
 {

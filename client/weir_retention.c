@@ -3,7 +3,7 @@
 
 #include "client/size.h"
 #include "client/weir_state.h"
-#include "proto/model/removal.h"
+#include "proto/model/removal/removal.h"
 
 static_assert(WEIR_RETENTION_LIST == (int)RETENTION_LIST &&
                   WEIR_RETENTION_SET == (int)RETENTION_SET &&

@@ -9,7 +9,7 @@
 #include "client/watch_state.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
 
 enum { WEIR_QUIET = 100 }; // positive outcome of steps: nothing to hand out, go on
 

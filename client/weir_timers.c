@@ -2,7 +2,7 @@
 
 #include "client/event_view.h"
 #include "client/weir_state.h"
-#include "proto/model/timer.h"
+#include "proto/model/numbered/timer.h"
 
 // --- Requests ----------------------------------------------------------------------------------
 

@@ -10,7 +10,7 @@
 
 #include "client/weir_state.h"
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 
 static_assert(WEIR_TOKEN_TEXT_SIZE > TOKEN_TEXT_LENGTH + 1, "a longer text must not look valid");
 

@@ -13,7 +13,7 @@
 
 #include "proto/base/cluster_timeout.h"
 #include "proto/base/code_probe.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/array.h"
 #include "replication/fitness.h"
 #include "replication/replica.h"

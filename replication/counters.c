@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/replica_state.h"
 
 // A series has no clock of its own, so the member that reports its counter is at fault. The others

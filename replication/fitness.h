@@ -6,7 +6,7 @@
 #include <stdint.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 struct replica;
 

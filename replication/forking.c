@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/numbered.h"
-#include "proto/model/spare_record.h"
+#include "proto/model/cluster/spare_record.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/replica_state.h"
 
 #define FORK_KEY "quarantine/"

@@ -2,7 +2,7 @@
 // actor for a node whose strand forked).
 #pragma once
 
-#include "proto/model/rescue_record.h"
+#include "proto/model/cluster/rescue_record.h"
 #include "replication/round.h"
 
 struct link;

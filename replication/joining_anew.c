@@ -6,7 +6,7 @@
 // The record that says so is on the disk before this node has an actor. So a start after a crash
 // goes on where the last one ended. It stays, as no event names this node as the founder.
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/replica_state.h"
 
 #define ANEW_KEY "anew"

@@ -15,7 +15,7 @@
 
 #include <assert.h>
 
-#include "proto/model/cut_record.h"
+#include "proto/model/cluster/cut_record.h"
 #include "replication/replica_state.h"
 
 enum {

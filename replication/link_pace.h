@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/instant.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 #define PACE_UNKNOWN UINT64_MAX // an unmeasured link counts as the fastest
 

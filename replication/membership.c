@@ -8,7 +8,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/array.h"
 
 void membership_deinit(struct membership *membership)

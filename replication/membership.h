@@ -6,7 +6,7 @@
 #pragma once
 
 #include "proto/base/limits.h"
-#include "proto/model/member_event.h"
+#include "proto/model/cluster/member_event.h"
 
 struct member {
     uint16_t actor;

@@ -2,8 +2,8 @@
 
 #include <assert.h>
 
-#include "proto/model/chunk.h"
-#include "proto/model/event.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/event.h"
 
 void proposal_clear(struct proposal *proposal)
 {

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "proto/base/hash.h"
-#include "proto/model/block.h"
-#include "proto/model/series_event.h"
+#include "proto/model/events/block.h"
+#include "proto/model/numbered/series_event.h"
 
 struct proposal {
     struct block *block;

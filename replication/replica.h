@@ -1,6 +1,6 @@
 // The replica: what a node decides as a member of a cluster. Pure: events in, actions out; no
 // clock, no socket, no file, no thread, no randomness of its own. docs/internals/replication.md
-// says what it decides and why; proto/model/peer_message.h what is said on links.
+// says what it decides and why; proto/model/cluster/peer_message.h what is said on links.
 //
 // Who does what. The replica decides: whom to dial, which link stays, from whom each actor is
 // pulled, what notes and promises say, who is a member, whether this node may produce, the
@@ -24,11 +24,11 @@
 #pragma once
 
 #include "proto/base/instant.h"
-#include "proto/model/alarm.h"
-#include "proto/model/member_event.h"
-#include "proto/model/peer_message.h"
-#include "proto/model/position.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/cluster/alarm.h"
+#include "proto/model/cluster/member_event.h"
+#include "proto/model/cluster/peer_message.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/subscriptions/position.h"
 
 struct block;
 struct replica;

@@ -8,7 +8,7 @@
 
 #include <assert.h>
 
-#include "proto/model/cut_record.h"
+#include "proto/model/cluster/cut_record.h"
 #include "replication/replica_state.h"
 
 // How far other members share the strand that this node gives up; COUNTER_MAX: no branch is known.

@@ -4,7 +4,7 @@
 
 #include <assert.h>
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/replica_state.h"
 
 enum {

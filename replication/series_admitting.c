@@ -7,7 +7,7 @@
 // either the admission is in the log or it never will be. A round counts only for the table of
 // members that it began with, because a retired member may have written an admission before.
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/links_state.h"
 #include "replication/replica_state.h"
 

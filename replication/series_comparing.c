@@ -6,7 +6,7 @@
 // other node asks it to. So both sides find a fork by themselves, and a link that is catching up
 // costs nothing. forking.c then quarantines the series, which ends all voting.
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/replica_state.h"
 
 enum { COMPARE_MS = 250 };

@@ -3,7 +3,7 @@
 // the leader to propose slots and to learn when it may answer.
 #pragma once
 
-#include "proto/model/series_event.h"
+#include "proto/model/numbered/series_event.h"
 
 struct replica;
 

@@ -1,7 +1,7 @@
 // Questions that the other files ask about the series. Nothing is decided here.
 
 #include "proto/base/code_probe.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "replication/replica_state.h"
 
 uint64_t series_head(const struct replica *replica)

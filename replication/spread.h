@@ -1,7 +1,7 @@
 // Whether the members have a change that this node has written, so that it can answer the request.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct replica;
 struct replica_member;

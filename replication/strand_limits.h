@@ -5,7 +5,7 @@
 
 #include "proto/base/err.h"
 #include "proto/base/instant.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct replica;
 

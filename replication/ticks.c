@@ -11,7 +11,7 @@
 #include "replication/ticks.h"
 
 #include "proto/base/code_probe.h"
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
 #include "replication/replica_state.h"
 
 #include <sys/param.h>

@@ -6,7 +6,7 @@
 // A member that lags behind can confirm a branch. So the node remembers for the rest of its run
 // where the events begin, and spares them again if another member shows a different history.
 
-#include "proto/model/spare_record.h"
+#include "proto/model/cluster/spare_record.h"
 #include "replication/replica_state.h"
 
 // Without memory the log keeps its record, and the next note tries again.

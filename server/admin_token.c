@@ -5,7 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "proto/model/token.h"
+#include "proto/model/access/token.h"
 #include "server/config/config.h"
 
 int admin_token_read(const struct config *config, uint8_t hash_out[HMAC_LENGTH],

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "proto/base/list.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/store.h"
 
 #define BATCH_BYTES (1 * MIB) // about, unless one produce is larger

@@ -12,8 +12,8 @@
 #include <string.h>
 #include <time.h>
 
-#include "proto/model/event.h"
-#include "proto/model/namespace.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/namespace.h"
 #include "server/config/config.h"
 #include "server/log/logger.h"
 #include "server/node_storage.h"

@@ -17,7 +17,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "proto/model/member_event.h"
+#include "proto/model/cluster/member_event.h"
 #include "server/config/config.h"
 #include "server/config/disk_budget.h"
 #include "server/config/memory_budget.h"

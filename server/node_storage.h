@@ -4,7 +4,7 @@
 
 #include <pthread.h>
 
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 #include "storage/identity.h"
 
 #define TEXT_NO_RANDOM "cannot get random numbers from the system"

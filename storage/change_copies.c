@@ -4,10 +4,10 @@
 
 #include "storage/change_copies.h"
 
-#include "proto/model/access_event.h"
-#include "proto/model/namespace.h"
-#include "proto/model/policy.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/removal/policy.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "storage/store_state.h"
 
 #define META_ACCESS "access/"

@@ -2,7 +2,7 @@
 // `meta`. Without it, damage to a chunk would bring back the state from before the change.
 #pragma once
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/disk/disk.h"
 #include "storage/store.h"
 

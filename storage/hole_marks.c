@@ -4,7 +4,7 @@
 #include "storage/hole_marks.h"
 
 #include "proto/base/hash.h"
-#include "proto/model/timer.h"
+#include "proto/model/numbered/timer.h"
 #include "storage/removal/gone.h"
 
 void hole_marks_init(struct hole_marks *marks, uint64_t seed)

@@ -7,8 +7,8 @@
 
 #include "proto/base/err.h"
 #include "proto/base/limits.h"
-#include "proto/model/format.h"
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/cluster/uuid.h"
 
 // A random one (version 4) from the system's source. ERR_IO.
 int uuid_random(struct uuid *uuid_out) MUST_CHECK;

@@ -10,8 +10,8 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/namespace.h"
-#include "proto/model/numbered.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 

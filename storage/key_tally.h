@@ -7,8 +7,8 @@
 #include <stdatomic.h>
 
 #include "proto/base/list.h"
-#include "proto/model/chunk.h"
-#include "proto/model/filter.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/reading/filter.h"
 
 struct gone_state;
 struct key_entry;

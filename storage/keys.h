@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/base/hash.h"
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 // chunks: first counter, actor -> a whole chunk. The same form as an event id's key.
 // strands: actor, first counter -> strand record.

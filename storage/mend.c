@@ -10,7 +10,7 @@
 // The process may die at any point. Until the file is dropped nothing is missing, and the next
 // attempt starts over. Dropping it can bring back chunks that it said were deleted; a note in the
 // log says so beforehand, and the next start deletes them again before anybody reads.
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/event.h"
-#include "proto/model/numbered.h"
+#include "proto/model/events/event.h"
+#include "proto/model/numbered/numbered.h"
 
 enum { BUCKET_SLOTS = 8, MIXED = 1 };
 

@@ -6,10 +6,10 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
-#include "proto/model/block.h"
-#include "proto/model/event_id.h"
-#include "proto/model/filter.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/block.h"
+#include "proto/model/events/event_id.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/reading/filter.h"
 #include "storage/removal/gone_view.h"
 
 struct expired;

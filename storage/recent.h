@@ -5,7 +5,7 @@
 
 #include <pthread.h>
 
-#include "proto/model/block.h"
+#include "proto/model/events/block.h"
 
 struct recent {
     pthread_mutex_t lock;

@@ -2,8 +2,8 @@
 // (store.h) takes a batch of them.
 #pragma once
 
-#include "proto/model/numbered.h"
-#include "proto/model/trimmed.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/numbered/trimmed.h"
 
 enum row_kind {
     ROW_VERSION,   // the last numbered event of the namespace

@@ -7,7 +7,7 @@
 // A failed read is repeated in the next steps. If it keeps failing, the scrub passes only the
 // unreadable part, and the round is not counted.
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/store_state.h"
 
 enum { CHUNKS_PER_STEP = 64, BYTES_PER_STEP = 1 << 20, STEPS_PER_SAVE = 64, SAVED_LENGTH = 12 };

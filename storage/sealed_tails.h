@@ -1,7 +1,7 @@
 // The events after the seals of retired actors that a log has and hides (store_hide_tail).
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct store;
 

@@ -10,11 +10,11 @@
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
 #include "proto/base/latency.h"
-#include "proto/model/block.h"
-#include "proto/model/event_id.h"
-#include "proto/model/filter.h"
-#include "proto/model/produce_tag.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/block.h"
+#include "proto/model/events/event_id.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/reading/filter.h"
+#include "proto/model/requests/produce_tag.h"
 #include "storage/causal/view.h"
 #include "storage/read.h"
 
@@ -226,7 +226,7 @@ struct append_tag {
 };
 
 // Kept for the cluster, durable once the append is completed. An empty value removes the key. One
-// is for the log itself: proto/model/cut_record.h.
+// is for the log itself: proto/model/cluster/cut_record.h.
 struct append_record {
     struct bytes key; // 1 to 200 bytes
     struct bytes value;

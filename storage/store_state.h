@@ -9,7 +9,7 @@
 #include <stdatomic.h>
 #include <time.h>
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/causal/delivery_map.h"
 #include "storage/damage.h"
 #include "storage/disk/disk.h"

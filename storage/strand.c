@@ -1,9 +1,9 @@
 // Finding chunks: the place of a counter in its actor's strand, and the chunk at a place, checked
 // as it enters memory.
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/namespace.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/events/slice.h"
 #include "storage/read/steps.h"
 #include "storage/store_state.h"
 

@@ -1,8 +1,8 @@
 // A question about timers, and its answer. READ_ROWS (read.h) takes one beside its lookups.
 #pragma once
 
-#include "proto/model/timer.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/numbered/timer.h"
 
 #define TIMER_NONE_DUE UINT64_MAX
 

@@ -1,9 +1,9 @@
 #include "client-cli/admin/access_derive.h"
 
 #include "client-cli/common/option_values.h"
-#include "proto/model/derived_token.h"
-#include "proto/model/rights_text.h"
-#include "proto/model/token.h"
+#include "proto/model/access/derived_token.h"
+#include "proto/model/access/rights_text.h"
+#include "proto/model/access/token.h"
 #include "proto/text/calendar.h"
 
 enum { DEFAULT_LIFE_MS = 10 * 60 * 1000 };

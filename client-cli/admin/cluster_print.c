@@ -15,8 +15,8 @@
 
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
-#include "proto/model/alarm.h"
-#include "proto/model/format.h"
+#include "proto/model/cluster/alarm.h"
+#include "proto/model/cluster/format.h"
 
 static bool is_equal(const struct weir_member *row)
 {

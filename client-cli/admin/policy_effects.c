@@ -13,7 +13,7 @@
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/program_namespace.h"
 #include "client-cli/common/views.h"
-#include "proto/model/glob.h"
+#include "proto/model/reading/glob.h"
 #include "proto/text/blob_part.h"
 
 enum { LISTING_TIMEOUT_MS = 5000, UNNAMED_SHOWN_MAX = 20 };

@@ -13,7 +13,7 @@
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/position_check.h"
 #include "client-cli/common/views.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 #define FILE_TEXT_BYTES (64 * MIB) // a file ends with the line that reaches this size
 

@@ -10,8 +10,8 @@
 
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/views.h"
-#include "proto/model/accounted.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
+#include "proto/model/removal/accounted.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json_members.h"
 #include "proto/text/json_writer.h"

@@ -7,7 +7,7 @@
 #include "client-cli/common/export_marks.h"
 #include "client/weir.h"
 #include "proto/base/limits.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 #define ARCHIVE_FOLDER_PREFIX "day="
 #define ARCHIVE_DAY_MS ((uint64_t)24 * 3600 * 1000)

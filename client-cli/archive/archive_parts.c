@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/accounted.h"
+#include "proto/model/removal/accounted.h"
 
 // Returns `count` for an unknown cluster.
 static size_t part_of(const struct archive_parts *parts, const char *cluster)

@@ -6,7 +6,7 @@
 
 #include "client-cli/archive/archive_parts.h"
 #include "client-cli/common/confirm.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 int takeover_begin(struct takeover *takeover, struct exporter *exporter)
 {

@@ -18,8 +18,8 @@
 #include "client-cli/backup/backup_walk.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
-#include "proto/model/numbered.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/thin_chunk.h"
+#include "proto/model/numbered/numbered.h"
 
 enum {
     STRANDS_AT_ONCE = 4,

@@ -3,7 +3,7 @@
 
 #include "client-cli/common/command.h"
 #include "client-cli/common/progress.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 #include "proto/text/backup_list.h"
 
 // What a node has at one moment.

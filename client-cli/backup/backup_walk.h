@@ -3,7 +3,7 @@
 #pragma once
 
 #include "client-cli/backup/backup_dir.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 
 // Takes the next chunk off the front of *rest, and notes in `seen` where its strand ends now.
 // ERR_CORRUPT, ERR_VERSION with a reason, ERR_MEMORY.

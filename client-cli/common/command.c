@@ -9,7 +9,7 @@
 #include "client-cli/common/last_error.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
-#include "proto/model/error_text.h"
+#include "proto/model/requests/error_text.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, TEXT_SIZE = 8192 };
 

@@ -7,10 +7,10 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "proto/base/hash.h"
-#include "proto/model/error_text.h"
-#include "proto/model/gone_doubt.h"
-#include "proto/model/gone_notice.h"
-#include "proto/model/number_range.h"
+#include "proto/model/numbered/number_range.h"
+#include "proto/model/removal/gone_doubt.h"
+#include "proto/model/removal/gone_notice.h"
+#include "proto/model/requests/error_text.h"
 
 static const struct option_choice gone_choices[] = {{"continue", false}, {"fail", true}, {0}};
 

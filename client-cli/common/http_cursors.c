@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "client-cli/common/ancestry.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 #include "proto/text/opaque_cursor.h"
 
 // Appends the text for libweir, and a NUL. Only a reader's start has accounted removals.

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client/weir.h"
-#include "proto/model/attribute_match.h"
+#include "proto/model/reading/attribute_match.h"
 
 #define ATTR_HELP "Only events with this attribute; repeatable, then they must have all"
 #define ATTR_ANY_HELP                                                                              \

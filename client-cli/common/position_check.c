@@ -12,7 +12,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/cluster_table.h"
 #include "proto/base/limits.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum {
     CATCH_UP_MS = 1000,

@@ -6,7 +6,7 @@
 
 #include "client/weir.h"
 #include "proto/base/err.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 enum position_verdict {
     POSITION_REACHED,   // go on. Also if the actor is retired, or its ids have jumped past it

@@ -5,8 +5,8 @@
 #include "client-cli/common/read_options.h"
 
 #include "client-cli/common/option_values.h"
-#include "proto/model/numbered.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/numbered/numbered.h"
 
 static const struct option_row rows[] = {
     {"linearizable", 0, NULL, &after_group,

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client-cli/common/command.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 // For a tail that starts at or after an id. If that id is ahead of the node, waits a few seconds
 // for the node to reach it. Other subscriptions pass at once. Returns 0, or prints an error and

@@ -15,7 +15,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/follow/bookmark.h"
 #include "proto/base/hash.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 #define MARKER_FORMAT PROCESSOR_BOOKMARK_PREFIX "%s" SENT_SUFFIX
 

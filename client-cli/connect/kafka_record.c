@@ -9,7 +9,7 @@
 
 #include "client-cli/common/views.h"
 #include "proto/base/utf8.h"
-#include "proto/model/parked_event.h"
+#include "proto/model/subscriptions/parked_event.h"
 
 // Returns how many bytes at that index need no escape, or 0.
 typedef size_t plain_length(struct bytes text, size_t index);

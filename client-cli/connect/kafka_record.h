@@ -3,7 +3,7 @@
 
 #include "client-cli/connect/kafka.h"
 #include "proto/base/limits.h"
-#include "proto/model/attribute_match.h"
+#include "proto/model/reading/attribute_match.h"
 
 // Holds the parts of a draft that are not views of the record. It needs no initialisation.
 struct kafka_record {

@@ -11,7 +11,7 @@
 
 #include "client-cli/common/views.h"
 #include "proto/base/hash.h"
-#include "proto/model/parked_event.h"
+#include "proto/model/subscriptions/parked_event.h"
 
 int message_ids_init(struct message_ids *ids, const struct link_cluster *cluster,
                      struct reason *reason)

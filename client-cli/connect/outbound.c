@@ -20,7 +20,7 @@
 #include "client-cli/connect/outbound_start.h"
 #include "client-cli/connect/partial_erasure.h"
 #include "proto/base/hash.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum {
     IDLE_MS = 1000,

@@ -9,7 +9,7 @@
 
 #include "client-cli/connect/pattern_changes.h"
 #include "proto/base/hash.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum {
     START_OVER_TRIES = 100,

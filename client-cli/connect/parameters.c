@@ -11,7 +11,7 @@
 
 #include "client-cli/common/views.h"
 #include "proto/base/edit_distance.h"
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json_scan.h"
 #include "proto/text/json_writer.h"

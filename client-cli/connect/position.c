@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "client-cli/common/views.h"
-#include "proto/model/error_text.h"
+#include "proto/model/requests/error_text.h"
 #include "proto/text/json_members.h"
 #include "proto/text/json_writer.h"
 

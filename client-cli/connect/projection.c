@@ -22,7 +22,7 @@
 #include "client-cli/connect/projection_tables.h"
 #include "client-cli/connect/projection_writes.h"
 #include "proto/base/hash.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum {
     // Each update of a row gets slower with the number of its updates in the same transaction.

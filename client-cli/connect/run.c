@@ -18,7 +18,7 @@
 #include "client-cli/follow/bookmark.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum {
     ONCE_OUTAGES_MAX = 5,

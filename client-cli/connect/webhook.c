@@ -31,7 +31,7 @@
 #include "client-cli/subscriptions/definition_found.h"
 #include "client-cli/subscriptions/group_member.h"
 #include "proto/base/list.h"
-#include "proto/model/retry_backoff.h"
+#include "proto/model/subscriptions/retry_backoff.h"
 
 enum {
     ACK_WAIT_DEFAULT_MS = 30000,

@@ -7,7 +7,7 @@
 #include <stdio.h>
 
 #include "client-cli/common/answer.h"
-#include "proto/model/parked_event.h"
+#include "proto/model/subscriptions/parked_event.h"
 
 enum { TIMEOUT_MS = 5000, CURSOR_SIZE = 32 };
 

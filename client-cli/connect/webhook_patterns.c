@@ -16,7 +16,7 @@
 #include "client-cli/connect/pattern_changes.h"
 #include "client-cli/follow/bookmark.h"
 #include "client-cli/subscriptions/definition_found.h"
-#include "proto/model/parked_event.h"
+#include "proto/model/subscriptions/parked_event.h"
 
 #define DRAFT_FORMAT PROCESSOR_BOOKMARK_PREFIX "%s.replacement"
 

@@ -5,7 +5,7 @@
 #include "client-cli/connect/webhook_message.h"
 #include "client-cli/connect/webhook_pace.h"
 #include "proto/base/list.h"
-#include "proto/model/attribute_match.h"
+#include "proto/model/reading/attribute_match.h"
 
 enum {
     WEBHOOK_FAILURE_SIZE = 200,

@@ -10,8 +10,8 @@
 #include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
 #include "client-cli/consume/replay_state.h"
-#include "proto/model/glob.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum {
     HEARTBEAT_MS = 15000, // keeps the position near the node's while no event matches

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "client-cli/common/read_start.h"
-#include "proto/model/number_page.h"
+#include "proto/model/numbered/number_page.h"
 
 enum { PAGE_EVENTS_FIRST = 64, PAGE_EVENTS_MAX = 8192 };
 

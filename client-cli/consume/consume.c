@@ -16,8 +16,8 @@
 #include "client-cli/subscriptions/group_consumer.h"
 #include "client-cli/subscriptions/subscription_options.h"
 #include "proto/base/limits.h"
-#include "proto/model/event_id.h"
-#include "proto/model/glob.h"
+#include "proto/model/events/event_id.h"
+#include "proto/model/reading/glob.h"
 #include "proto/text/parse.h"
 
 enum { ATTRIBUTES_MATCHED_MAX = 16 };    // what libweir takes

@@ -28,7 +28,7 @@
 #include "client-cli/consume/mark_line.h"
 #include "client-cli/consume/restored_cursor.h"
 #include "client-cli/subscriptions/group_member.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "proto/text/final.h"
 
 enum {

@@ -15,7 +15,7 @@
 
 #include "client-cli/common/whole_file.h"
 #include "client/weir.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum { CURSOR_FILE_BYTES_MAX = 4 * 1024 * 1024 };
 

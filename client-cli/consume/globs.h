@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/limits.h"
-#include "proto/model/glob.h"
+#include "proto/model/reading/glob.h"
 
 // Zero-initialised is empty.
 struct globs {

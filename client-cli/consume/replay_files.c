@@ -6,8 +6,8 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
 #include "client-cli/consume/replay_state.h"
-#include "proto/model/numbered.h"
-#include "proto/model/ttl.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/parse.h"
 
 enum { CURSOR_FILE_PERIOD_MS = 100 };

@@ -3,7 +3,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/consume/replay_state.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 int replay_advance_to(struct replay *replay, struct bytes cursor)
 {

@@ -6,7 +6,7 @@
 #include "client-cli/consume/consumer.h"
 #include "client-cli/consume/cursor_file.h"
 #include "client-cli/consume/globs.h"
-#include "proto/model/attribute_match.h"
+#include "proto/model/reading/attribute_match.h"
 #include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
 

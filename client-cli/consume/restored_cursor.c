@@ -4,7 +4,7 @@
 #include "client-cli/consume/restored_cursor.h"
 
 #include "client-cli/common/ancestry.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 static int move_file(const struct cli *cli, const struct ancestry *ancestry,
                      struct cursor_file *file, const char *cursor, bool accepts_loss,

@@ -6,7 +6,7 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/command.h"
 #include "proto/base/message.h"
-#include "proto/model/retry_backoff.h"
+#include "proto/model/subscriptions/retry_backoff.h"
 
 enum { PAUSE_FIRST_MS = 100, PAUSE_MAX_MS = 10000, MESSAGE_SIZE = 2048 };
 

@@ -13,7 +13,7 @@
 #include "client-cli/common/answer.h"
 #include "client-cli/common/position_check.h"
 #include "client-cli/common/views.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 #define LINK_OWNER_PREFIX "link-"
 #define LINK_OWNER_OLDER "-older" // a suffix

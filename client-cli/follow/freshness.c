@@ -15,7 +15,7 @@
 #include "client-cli/common/status_text.h"
 #include "proto/base/limits.h"
 #include "proto/base/message.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 enum { CATCH_UP_MS = 5000, PROBLEMS_NAMED_MAX = 8, PROBLEM_TEXT_SIZE = 120 };
 

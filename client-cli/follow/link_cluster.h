@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client/weir.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 enum { LINK_FORMER_MAX = 16, LINK_STUCK_SIZE = 480 };
 

@@ -12,7 +12,7 @@
 #include "client-cli/common/answer.h"
 #include "client-cli/common/clock.h"
 #include "proto/base/message.h"
-#include "proto/model/token.h"
+#include "proto/model/access/token.h"
 
 static bool begins_with_option(const char *text)
 {

@@ -19,7 +19,7 @@
 #include "client-cli/common/views.h"
 #include "client-cli/import/import_records.h"
 #include "proto/base/hash.h"
-#include "proto/model/import_record.h"
+#include "proto/model/events/import_record.h"
 
 enum {
     RENEW_MS = 2000,

@@ -18,8 +18,8 @@
 #include "client-cli/common/views.h"
 #include "client-cli/produce/identity_table.h"
 #include "proto/base/compress.h"
-#include "proto/model/chunk.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
 

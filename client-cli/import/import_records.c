@@ -6,7 +6,7 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
-#include "proto/model/import_record.h"
+#include "proto/model/events/import_record.h"
 
 enum { PERIOD_MS = 250 };
 

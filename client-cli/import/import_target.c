@@ -9,8 +9,8 @@
 
 #include "client-cli/common/clock.h"
 #include "client-cli/common/export_marks.h"
-#include "proto/model/glob.h"
-#include "proto/model/import_record.h"
+#include "proto/model/events/import_record.h"
+#include "proto/model/reading/glob.h"
 
 enum {
     // The events of an import that was killed a moment ago may still be on their way into the

@@ -11,8 +11,8 @@
 #include "client-cli/common/views.h"
 #include "proto/base/bookmark_name.h"
 #include "proto/base/utf8.h"
-#include "proto/model/glob.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/reading/resume_cursor.h"
 
 // One pattern of a bookmark.
 struct undo_reader {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client-cli/import/import_target.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 // Set the first member, and leave the others zero. It outlives connections.
 struct import_undo {

@@ -18,7 +18,7 @@
 #include "proto/base/hash.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
-#include "proto/model/error_text.h"
+#include "proto/model/requests/error_text.h"
 
 #define TRIAL_VERSION (((uint64_t)1 << 53) - 1) // the highest that a part may expect
 

@@ -24,7 +24,7 @@
 #include "proto/base/hash.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 enum { OWN_ROUTES = 16 };
 

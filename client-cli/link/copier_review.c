@@ -14,7 +14,7 @@
 #include "client-cli/link/copier_state.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 #define CLEARS "the reset clears this from `weir link list': "
 

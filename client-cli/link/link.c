@@ -14,7 +14,7 @@
 #include "client-cli/follow/link_end.h"
 #include "client-cli/link/direction.h"
 #include "client-cli/link/link_list.h"
-#include "proto/model/glob.h"
+#include "proto/model/reading/glob.h"
 
 enum { ACTION_RUN, ACTION_RESET, ACTION_LIST };
 enum { SEND, RECEIVE, DIRECTIONS_COUNT };

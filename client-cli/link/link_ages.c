@@ -9,8 +9,8 @@
 #include "client-cli/common/clock.h"
 #include "client-cli/common/position_check.h"
 #include "client-cli/common/views.h"
-#include "proto/model/misdating.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/misdating.h"
+#include "proto/model/removal/ttl.h"
 
 enum {
     YOUNG_MS = 60000,   // nodes ignore a smaller error of a clock too

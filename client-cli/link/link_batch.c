@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum { PART_HEAD_BYTES = 28 }; // without its namespace
 

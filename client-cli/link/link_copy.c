@@ -14,7 +14,7 @@
 #include "client-cli/common/views.h"
 #include "proto/base/hash.h"
 #include "proto/base/message.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/calendar.h"
 
 enum {

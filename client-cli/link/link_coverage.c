@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "client-cli/common/views.h"
-#include "proto/model/glob.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/reading/resume_cursor.h"
 
 void link_coverage_remove(struct link_coverage *coverage, size_t index)
 {

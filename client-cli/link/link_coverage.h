@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client/weir.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 enum { LINK_COVERAGE_ENTRIES_MAX = 256 }; // a further pattern replaces the oldest
 

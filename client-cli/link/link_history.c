@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "client-cli/link/link_coverage.h"
-#include "proto/model/resume_cursor.h"
+#include "proto/model/reading/resume_cursor.h"
 
 void link_history_deinit(struct link_history *history)
 {

@@ -13,7 +13,7 @@
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
 #include "client-cli/link/link_position.h"
-#include "proto/model/follower.h"
+#include "proto/model/subscriptions/follower.h"
 #include "proto/text/calendar.h"
 
 struct listing {

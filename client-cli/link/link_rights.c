@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "client-cli/common/views.h"
-#include "proto/model/glob.h"
+#include "proto/model/reading/glob.h"
 
 enum { NAMESPACES_MAX = 1000, PROBE_TIMEOUT_MS = 30000, ACCEPTED = WEIR_WOKEN + 100 };
 

@@ -6,8 +6,8 @@
 #include "client-cli/common/views.h"
 #include "proto/base/hash.h"
 #include "proto/base/link_folder.h"
-#include "proto/model/resume_cursor.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/reading/resume_cursor.h"
 #include "proto/text/json_members.h"
 
 // The counts of one content are kept by link, and under these keys for all links together.

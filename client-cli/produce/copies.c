@@ -15,7 +15,7 @@
 #include "proto/base/hash.h"
 #include "proto/base/link_folder.h"
 #include "proto/base/list.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/calendar.h"
 
 struct run {

@@ -7,7 +7,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"
 #include "proto/base/tree.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 // Zero-initialised is empty.
 struct copies {

@@ -1,5 +1,5 @@
 // The ids of the source's events that imports have stored in the target, whether or not it still
-// has them. The target keeps them as import records (proto/model/import_record.h).
+// has them. The target keeps them as import records (proto/model/events/import_record.h).
 #pragma once
 
 #include "client/weir.h"

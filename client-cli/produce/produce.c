@@ -14,7 +14,7 @@
 #include "client-cli/produce/produce_file.h"
 #include "client-cli/produce/produce_input.h"
 #include "proto/base/limits.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/calendar.h"
 #include "proto/text/final.h"
 #include "proto/text/moment.h"

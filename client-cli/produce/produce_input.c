@@ -14,7 +14,7 @@
 #include "client-cli/common/views.h"
 #include "client-cli/produce/name_slips.h"
 #include "proto/base/utf8.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
 

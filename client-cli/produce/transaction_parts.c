@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "client-cli/common/views.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 
 static size_t begin_attributes(struct bytes *attributes)
 {

@@ -9,7 +9,7 @@
 #include "client-cli/run/publish.h"
 #include "client-cli/run/serve.h"
 #include "client-cli/subscriptions/exec_options.h"
-#include "proto/model/glob.h"
+#include "proto/model/reading/glob.h"
 #include "proto/text/calendar.h"
 
 enum run_action { ACTION_ADD, ACTION_REMOVE, ACTION_SERVE, ACTION_LIST };

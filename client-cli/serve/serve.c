@@ -8,7 +8,7 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/serve/gateway.h"
 #include "client-cli/serve/request_head.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/parse.h"
 
 enum { HEADER_NAME_BYTES_MAX = 200 }; // with its prefix, it fits the key of an attribute

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "proto/model/retry_backoff.h"
+#include "proto/model/subscriptions/retry_backoff.h"
 
 #include "client-cli/subscriptions/group_consumer.h"
 #include "proto/text/parse.h"

@@ -7,7 +7,7 @@
 
 #include <string.h>
 
-#include "proto/model/retry_backoff.h"
+#include "proto/model/subscriptions/retry_backoff.h"
 
 #include "client-cli/common/views.h"
 #include "proto/base/bytes.h"

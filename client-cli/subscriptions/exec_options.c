@@ -5,7 +5,7 @@
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "proto/base/utf8.h"
-#include "proto/model/retry_backoff.h"
+#include "proto/model/subscriptions/retry_backoff.h"
 #include "proto/text/parse.h"
 
 enum {

@@ -8,7 +8,7 @@
 
 #include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 
 static const char OPTION_NAMESPACE[] = "--namespace";
 static const char OPTION_ATTRIBUTE[] = "--attr";

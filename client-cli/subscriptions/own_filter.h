@@ -4,8 +4,8 @@
 
 #include "client/weir.h"
 #include "proto/base/limits.h"
-#include "proto/model/attribute_match.h"
-#include "proto/model/glob.h"
+#include "proto/model/reading/attribute_match.h"
+#include "proto/model/reading/glob.h"
 
 // Zero-initialised, it takes any event.
 struct own_filter {

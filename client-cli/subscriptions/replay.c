@@ -19,8 +19,8 @@
 #include "client-cli/subscriptions/definition_found.h"
 #include "client-cli/subscriptions/group_member.h"
 #include "proto/base/limits.h"
-#include "proto/model/parked_event.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
+#include "proto/model/subscriptions/parked_event.h"
 
 enum { PRODUCED_TIMEOUT_MS = 10000 };
 

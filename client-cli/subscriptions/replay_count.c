@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/parked_event.h"
+#include "proto/model/subscriptions/parked_event.h"
 
 enum { ANSWER_WAIT_MS = 5000, RECOUNTED_MAX = 1000, NAME_SIZE = NAMESPACE_BYTES_MAX + 1 };
 

@@ -10,8 +10,8 @@
 
 #include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
-#include "proto/model/glob.h"
-#include "proto/model/timer.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/reading/glob.h"
 #include "proto/text/replies.h"
 
 #define CONTENT_TYPE "content-type"

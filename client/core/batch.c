@@ -4,7 +4,7 @@
 #include "client/core/batch.h"
 
 #include "proto/base/limits.h"
-#include "proto/model/import_record.h"
+#include "proto/model/events/import_record.h"
 
 void batch_deinit(struct batch *batch)
 {

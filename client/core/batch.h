@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/limits.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 
 // Owns `events`. Zero-initialised is empty; reused after batch_clear.
 struct batch {

@@ -2,9 +2,9 @@
 #pragma once
 
 #include "client/core/events.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 
 struct client_subscription {
     struct client_subscription *next;

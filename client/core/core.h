@@ -7,8 +7,8 @@
 #include "client/core/batch.h"
 #include "client/core/events.h"
 #include "proto/base/instant.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 
 struct core;
 

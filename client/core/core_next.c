@@ -10,7 +10,7 @@
 
 #include "client/core/core_state.h"
 #include "proto/base/limits.h"
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 

@@ -6,8 +6,8 @@
 #include "client/core/events.h"
 
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/slice.h"
 
 void events_init(struct events *events, struct bytes message, bool is_chunks,
                  struct buffer *scratch, struct version_vector *cursor)

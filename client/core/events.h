@@ -2,8 +2,8 @@
 // allocated or copied per event.
 #pragma once
 
-#include "proto/model/event.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/version_vector.h"
 
 // Views point into the receive buffer: valid until the next core_next.
 struct received_event {

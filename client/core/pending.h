@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 
 struct pending_request {
     uint64_t id; // ascending

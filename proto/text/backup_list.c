@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 #include "proto/text/calendar.h"
 #include "proto/text/parse.h"
 

@@ -19,9 +19,9 @@
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
-#include "proto/model/format.h"
-#include "proto/model/uuid.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/cluster/uuid.h"
+#include "proto/model/events/version_vector.h"
 
 #define BACKUP_LIST_NAME "backup"
 

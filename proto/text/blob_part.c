@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "proto/text/parse.h"
 
 static const size_t PREFIX_LENGTH = sizeof BLOB_PREFIX - 1;

@@ -7,8 +7,8 @@
 #include <assert.h>
 #include <jansson.h>
 
-#include "proto/model/numbered.h"
-#include "proto/model/ttl.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/event_json_plain.h"
 #include "proto/text/event_json_values.h"
 #include "proto/text/json.h"

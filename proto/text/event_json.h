@@ -5,7 +5,7 @@
 #pragma once
 
 #include "proto/base/limits.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 
 struct event_json_values;
 

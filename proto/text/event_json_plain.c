@@ -4,7 +4,7 @@
 #include "proto/text/event_json_plain.h"
 
 #include "proto/base/base64.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/json_scan.h"
 
 struct line {

@@ -5,8 +5,8 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "proto/model/numbered.h"
-#include "proto/model/ttl.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/json.h"
 #include "proto/text/parked.h"
 

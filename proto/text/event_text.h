@@ -7,8 +7,8 @@
 //     }
 #pragma once
 
-#include "proto/model/event.h"
-#include "proto/model/timer.h"
+#include "proto/model/events/event.h"
+#include "proto/model/numbered/timer.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json_embed.h"
 

@@ -2,8 +2,8 @@
 // attribute, so every client and link carries it.
 #pragma once
 
-#include "proto/model/attribute_match.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
+#include "proto/model/reading/attribute_match.h"
 
 static inline struct attribute final_attribute(void)
 {

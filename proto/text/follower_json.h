@@ -1,7 +1,7 @@
 // A follower as JSON, for the command line and HTTP.
 #pragma once
 
-#include "proto/model/follower.h"
+#include "proto/model/subscriptions/follower.h"
 #include "proto/text/json_writer.h"
 
 // Writes a whole object, without a line feed. Unknown numbers and an empty reason are null.

@@ -5,7 +5,7 @@
 #include <stdarg.h>
 #include <stdio.h>
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 
 void json_write_format(struct json_writer *to, const char *format, ...)
 {

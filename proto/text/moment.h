@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #include "proto/base/bytes.h"
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 // What to say where a text is no moment: "use ...".
 #define MOMENT_FORMS                                                                               \

@@ -6,7 +6,7 @@
 #include "proto/base/base64.h"
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
 
 enum {
     HEAD_BYTES = 5,        // mark and check

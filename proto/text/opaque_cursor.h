@@ -8,7 +8,7 @@
 // characters, and any 500 less than 8,000.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 // Which cluster, in the text: 24 bits.
 uint32_t cursor_mark_of(struct bytes cluster_uuid);

@@ -1,8 +1,8 @@
 // What the node adds to an event that it parks.
 #pragma once
 
-#include "proto/model/event.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/events/event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 
 enum { PARKED_ATTRIBUTES = 4 }; // was, from, attempts and reason are before its own
 

@@ -5,7 +5,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "proto/model/subscription_definition.h"
+#include "proto/model/subscriptions/subscription_definition.h"
 #include "proto/text/parse.h"
 
 bool rate_parse(struct bytes text, struct rate *rate_out)

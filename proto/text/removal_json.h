@@ -1,7 +1,7 @@
 // Says in JSON how a removal was read, for the answers of `weir rm` and of HTTP.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "proto/text/json_writer.h"
 
 // Writes the members namespace, id, before_id, before_time and now, each after a comma.

@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "proto/model/alarm.h"
+#include "proto/model/cluster/alarm.h"
 
 static void put_uuid(struct json_writer *to, const char *key, struct bytes bytes)
 {

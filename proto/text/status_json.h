@@ -4,8 +4,8 @@
 // members and alarms, which the command line gets from libweir and HTTP from the reply.
 #pragma once
 
-#include "proto/model/cluster_row.h"
-#include "proto/model/reply.h"
+#include "proto/model/cluster/cluster_row.h"
+#include "proto/model/requests/reply.h"
 #include "proto/text/json_writer.h"
 
 // Opens the object of a node, and writes its version, uptime and identity.

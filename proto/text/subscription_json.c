@@ -4,7 +4,7 @@
 
 #include <inttypes.h>
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "proto/text/calendar.h"
 #include "proto/text/rate.h"
 

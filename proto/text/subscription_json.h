@@ -2,10 +2,10 @@
 // cursors as text, because their form differs.
 #pragma once
 
-#include "proto/model/gone_notice.h"
-#include "proto/model/policy.h"
-#include "proto/model/skipped_jobs.h"
-#include "proto/model/subscription_row.h"
+#include "proto/model/removal/gone_notice.h"
+#include "proto/model/removal/policy.h"
+#include "proto/model/subscriptions/skipped_jobs.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "proto/text/json_writer.h"
 
 // Opens the object of a subscription, and writes all keys but `attached` and `gone`. Only SHOW

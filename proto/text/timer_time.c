@@ -1,6 +1,6 @@
 #include "proto/text/timer_time.h"
 
-#include "proto/model/timer.h"
+#include "proto/model/numbered/timer.h"
 #include "proto/text/moment.h"
 #include "proto/text/parse.h"
 

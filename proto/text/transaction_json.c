@@ -11,7 +11,7 @@
 #include <strings.h>
 
 #include "proto/base/utf8.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
 #include "proto/text/json_scan.h"

@@ -2,7 +2,7 @@
 // forms are in docs/http.md.
 #pragma once
 
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/transaction.h"
 #include "proto/text/json_writer.h"
 
 // The parts and events of a transaction, encoded as in a request. Zero-initialised is valid.

@@ -3,9 +3,9 @@
 #pragma once
 
 #include "proto/base/bytes.h"
-#include "proto/model/event_id.h"
-#include "proto/model/pending.h"
-#include "proto/model/request.h"
+#include "proto/model/events/event_id.h"
+#include "proto/model/requests/request.h"
+#include "proto/model/subscriptions/pending.h"
 #include "proto/wire/pack.h"
 #include "proto/wire/unpack.h"
 

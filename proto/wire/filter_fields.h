@@ -2,7 +2,7 @@
 // `pack` and `unpack`.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "proto/wire/pack.h"
 #include "proto/wire/unpack.h"
 

@@ -1,7 +1,7 @@
 // Decodes the elements of TAKE, SETTLE and PENDING, for request_decode.c. Errors stay in `unpack`.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "proto/wire/unpack.h"
 
 void unpack_take(struct unpack *unpack, struct request_take *take);

@@ -2,7 +2,7 @@
 // clients and of peers share these layouts.
 #pragma once
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "proto/wire/pack.h"
 #include "proto/wire/unpack.h"
 

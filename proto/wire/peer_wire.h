@@ -4,7 +4,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 #include "proto/wire/message.h" // MESSAGE_UNKNOWN_KIND
 
 // Memory for the entries of decoded notes, promises and members; reused from message to message.

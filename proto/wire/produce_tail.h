@@ -1,7 +1,7 @@
 // The optional elements that follow the events of PRODUCE and NUMBERED (docs/protocol.md).
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "proto/wire/pack.h"
 #include "proto/wire/unpack.h"
 

@@ -2,7 +2,7 @@
 // `unpack`.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "proto/wire/unpack.h"
 
 // On the wire, SET with `done_by` has its own number and two more elements.

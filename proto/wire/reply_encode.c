@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "proto/model/format.h"
+#include "proto/model/cluster/format.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/message.h"
 #include "proto/wire/numbered_fields.h"

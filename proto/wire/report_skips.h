@@ -1,7 +1,7 @@
 // The optional element of a REPORT that tells of skipped events.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "proto/wire/pack.h"
 #include "proto/wire/unpack.h"
 

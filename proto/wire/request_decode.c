@@ -5,8 +5,8 @@
 // is well-formed, and its sender can be told.
 
 #include "proto/base/limits.h"
-#include "proto/model/position.h"
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
+#include "proto/model/subscriptions/position.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/filter_fields.h"
 #include "proto/wire/lease_requests.h"

@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/filter_fields.h"
 #include "proto/wire/message.h"

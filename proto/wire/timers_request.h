@@ -1,7 +1,7 @@
 // The elements of TIMERS, for the codecs of requests. Errors stay in `pack` and `unpack`.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "proto/wire/pack.h"
 #include "proto/wire/unpack.h"
 

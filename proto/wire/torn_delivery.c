@@ -4,9 +4,9 @@
 
 #include "proto/wire/torn_delivery.h"
 
-#include "proto/model/event.h"
-#include "proto/model/reply.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/requests/reply.h"
 #include "proto/wire/envelope.h"
 #include "proto/wire/frame.h"
 

@@ -9,8 +9,8 @@
 #pragma once
 
 #include "proto/base/list.h"
-#include "proto/model/access_fold.h"
-#include "proto/model/alarm.h"
+#include "proto/model/access/access_fold.h"
+#include "proto/model/cluster/alarm.h"
 #include "server/session/timer.h"
 
 struct append;

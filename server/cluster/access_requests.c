@@ -11,9 +11,9 @@
 
 #include "proto/base/hmac.h"
 #include "proto/base/message.h"
-#include "proto/model/derived_token.h"
-#include "proto/model/event.h"
-#include "proto/model/rights_text.h"
+#include "proto/model/access/derived_token.h"
+#include "proto/model/access/rights_text.h"
+#include "proto/model/events/event.h"
 #include "replication/fitness.h"
 #include "replication/spread.h"
 #include "server/cluster/cluster_state.h"

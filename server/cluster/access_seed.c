@@ -7,7 +7,7 @@
 #include <assert.h>
 #include <stdio.h>
 
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "server/cluster/cluster_state.h"
 
 const struct uuid ACCESS_SEEDED_ON = {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/list.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 #include "server/session/timer.h"
 
 struct append;

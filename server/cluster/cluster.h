@@ -5,7 +5,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/limits.h"
-#include "proto/model/reply.h"
+#include "proto/model/requests/reply.h"
 #include "replication/replica.h"
 #include "server/session/cluster_view.h"
 #include "storage/identity.h"

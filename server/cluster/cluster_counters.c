@@ -1,7 +1,7 @@
 // The part of the cluster's status that any client may see: how far the ids of each member have
 // gone. Links, archives and backups check their positions against it.
 
-#include "proto/model/cluster_row.h"
+#include "proto/model/cluster/cluster_row.h"
 #include "server/cluster/cluster_state.h"
 
 uint8_t cluster_row_state(enum member_state state)

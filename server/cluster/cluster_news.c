@@ -4,10 +4,10 @@
 
 #include <stdlib.h>
 
-#include "proto/model/chunk.h"
-#include "proto/model/event.h"
-#include "proto/model/removal.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/removal/removal.h"
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/folded_events.h"
 #include "server/durable/groups.h"

@@ -8,7 +8,7 @@
 // The same read gives the groups the deletions that they have forgotten, or the events for which
 // they had no room, when they ask for them.
 
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
 #include "server/retention/retention.h"

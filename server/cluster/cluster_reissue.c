@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
 #include "server/retention/retention.h"

@@ -4,7 +4,7 @@
 // empty range needs no copy, so in a log with removals the store first tries without one.
 
 #include "proto/base/planted.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "server/cluster/cluster_state.h"
 
 static void look_again(struct cluster *cluster, int64_t after_ms)

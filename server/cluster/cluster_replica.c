@@ -11,7 +11,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/cluster/clock_raise.h"
 #include "server/cluster/cluster_state.h"
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/cluster_row.h"
+#include "proto/model/cluster/cluster_row.h"
 #include "server/cluster/cluster_series.h"
 #include "server/cluster/cluster_state.h"
 #include "server/session/alarms.h"

@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/spare_record.h"
+#include "proto/model/cluster/spare_record.h"
 #include "server/cluster/cluster_state.h"
 
 struct spare_append {

@@ -7,10 +7,10 @@
 // when the actions are done.
 #pragma once
 
-#include "proto/model/chunk.h"
-#include "proto/model/misdating.h"
-#include "proto/model/policy.h"
-#include "proto/model/strand_causes.h"
+#include "proto/model/cluster/strand_causes.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/removal/misdating.h"
+#include "proto/model/removal/policy.h"
 #include "replication/backlog_watch.h"
 #include "server/cluster/access.h"
 #include "server/cluster/cause_watch.h"

@@ -2,7 +2,7 @@
 // others to the durable subscriptions. After the cluster has shut down, requests are refused, but
 // consumers must still be able to leave.
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/attachments.h"
 #include "server/durable/groups.h"

@@ -2,12 +2,12 @@
 
 #include "server/cluster/folded_events.h"
 
-#include "proto/model/member_event.h"
-#include "proto/model/misdating.h"
-#include "proto/model/namespace.h"
-#include "proto/model/policy.h"
-#include "proto/model/series_event.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/cluster/member_event.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/numbered/series_event.h"
+#include "proto/model/removal/misdating.h"
+#include "proto/model/removal/policy.h"
+#include "proto/model/subscriptions/subscription_event.h"
 
 struct visitor {
     store_event_found *found;

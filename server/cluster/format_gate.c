@@ -1,6 +1,6 @@
 // The gate between the last release and this version: which nodes may link, and how the format of
-// the cluster (proto/model/format.h) rises from FORMAT_RELEASED to FORMAT_NEXT. The format is part
-// of the identity file, so the last release then refuses the directory.
+// the cluster (proto/model/cluster/format.h) rises from FORMAT_RELEASED to FORMAT_NEXT. The format
+// is part of the identity file, so the last release then refuses the directory.
 //
 // It spreads by hellos, because an event could arrive after the chunks that need it. A node ends
 // all its links when its format rises, so the hello of a live link covers every chunk on that link.

@@ -4,7 +4,7 @@
 
 #include "server/cluster/former_seals.h"
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 // A retirement or a loss.
 struct actor_ending {

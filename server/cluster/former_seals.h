@@ -2,7 +2,7 @@
 // that covers exactly those events of that cluster that the restore has brought.
 #pragma once
 
-#include "proto/model/member_event.h"
+#include "proto/model/cluster/member_event.h"
 #include "server/session/former_clusters.h"
 
 // Zero-initialised is empty.

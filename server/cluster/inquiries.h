@@ -4,7 +4,7 @@
 
 #include "proto/base/instant.h"
 #include "proto/base/list.h"
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 
 struct append;
 struct cluster;

@@ -5,7 +5,7 @@
 
 #include "server/cluster/lost_changes.h"
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/progress.h"
 #include "server/retention/retention.h"

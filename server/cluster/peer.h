@@ -6,10 +6,10 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
-#include "proto/model/block.h"
-#include "proto/model/peer_message.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/cluster/peer_message.h"
+#include "proto/model/events/block.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 
 struct append;
 struct peer;

@@ -7,7 +7,7 @@
 // A member without PEER_CAUSES_BY_STRAND adds all of them up, and expects the same of this node.
 
 #include "proto/base/code_probe.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "server/cluster/cluster_state.h"
 #include "server/numbered/router.h"
 #include "storage/causal/recorded_causes.h"

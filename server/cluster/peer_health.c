@@ -2,7 +2,7 @@
 // The alarms of a member are kept with its link, so they end with the link and never go stale.
 // While a node needs producers to be slowed, it repeats that heartbeat with its pace.
 
-#include "proto/model/cluster_row.h"
+#include "proto/model/cluster/cluster_row.h"
 #include "server/cluster/cluster_state.h"
 #include "server/retention/retention.h"
 #include "server/session/alarms.h"

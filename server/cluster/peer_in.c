@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/peer_state.h"
 

@@ -15,7 +15,7 @@
 #include <sys/param.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "replication/fitness.h"
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/peer_state.h"

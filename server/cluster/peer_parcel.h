@@ -4,7 +4,7 @@
 #include <stdalign.h>
 
 #include "proto/base/list.h"
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 
 struct peer_parcel {
     struct list_node link;

@@ -8,10 +8,10 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/chunk.h"
-#include "proto/model/event.h"
-#include "proto/model/filter.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/reading/filter.h"
 #include "server/cluster/cluster_state.h"
 
 #define RECEIPTS_NAMESPACE "/$weir/reissued"

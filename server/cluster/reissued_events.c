@@ -3,13 +3,13 @@
 #include <stdlib.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/model/access_event.h"
-#include "proto/model/chunk.h"
-#include "proto/model/event.h"
-#include "proto/model/parked_event.h"
-#include "proto/model/removal.h"
-#include "proto/model/subscription_event.h"
-#include "proto/model/timer.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/event.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/removal/removal.h"
+#include "proto/model/subscriptions/parked_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/cluster/cluster_state.h"
 
 // The event's attributes and one more; the parent has a place of its own. An event that has no room

@@ -14,7 +14,7 @@
 
 #include <assert.h>
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/store.h"
 
 enum {

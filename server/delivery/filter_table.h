@@ -3,8 +3,8 @@
 #pragma once
 
 #include "proto/base/list.h"
-#include "proto/model/event.h"
-#include "proto/model/filter.h"
+#include "proto/model/events/event.h"
+#include "proto/model/reading/filter.h"
 
 // The part of an event that leads to a pattern.
 enum lookup_kind {

@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "storage/store.h"
 
 static void count_bytes(struct live_chunk *chunk, size_t bytes)

@@ -2,9 +2,9 @@
 #pragma once
 
 #include "proto/base/list.h"
-#include "proto/model/block.h"
-#include "proto/model/chunk.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/block.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/version_vector.h"
 
 struct filter;
 struct store_port;

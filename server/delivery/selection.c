@@ -5,8 +5,8 @@
 #include "server/delivery/selection.h"
 
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/slice.h"
 #include "storage/store.h"
 
 void selection_scratch_deinit(struct selection_scratch *scratch)

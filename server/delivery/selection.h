@@ -1,8 +1,8 @@
 // A selection: which events of a block go to a subscription, when not all of them do.
 #pragma once
 
-#include "proto/model/block.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/block.h"
+#include "proto/model/events/version_vector.h"
 
 struct latest;
 

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/base/limits.h"
-#include "proto/model/block.h"
+#include "proto/model/events/block.h"
 
 #define STEP_BYTES_MIN (8 * KIB)
 

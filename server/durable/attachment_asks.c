@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/subscription_row.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "server/durable/attachments_state.h"
 
 enum {

@@ -2,7 +2,7 @@
 // of this node, an end or a creation, is kept until the attachments' turn, so that no group calls
 // into what calls it.
 
-#include "proto/model/subscription_row.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "server/durable/attachments_state.h"
 
 enum wire_error change_error(int err)

@@ -1,7 +1,7 @@
 // Whether a client may have what it asks of durable subscriptions: that it makes sense, and that it
 // has the right to read all that the subscription wants.
 
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "server/durable/attachments_state.h"
 #include "server/session/access/access.h"
 

@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/follower_names.h"
+#include "proto/model/subscriptions/follower_names.h"
 #include "server/durable/attachments_state.h"
 
 enum {

@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-#include "proto/model/checkpoint_tail.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
 #include "server/durable/groups_state.h"
 
 // Timestamps and the times of failures may come from the clocks of different nodes.

@@ -3,7 +3,7 @@
 // follower_workers.c has the part for workers.
 #pragma once
 
-#include "proto/model/follower.h"
+#include "proto/model/subscriptions/follower.h"
 #include "server/durable/absences.h"
 #include "server/session/timer.h"
 

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/durable/attachments_state.h"
 #include "server/session/produce/missing_causes.h"
 

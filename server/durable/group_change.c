@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/durable/groups_state.h"
 #include "server/session/reported_end.h"
 #include "server/session/start_read.h"

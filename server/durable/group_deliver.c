@@ -5,9 +5,9 @@
 
 #include <stdlib.h>
 
-#include "proto/model/event.h"
-#include "proto/model/rights.h"
-#include "proto/model/slice.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
 #include "server/durable/holders.h"
 
 enum { SPARE_BYTES_MAX = 1024 }; // so few unused bytes of a block are not worth a copy

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/parked_event.h"
+#include "proto/model/subscriptions/parked_event.h"
 #include "server/durable/coordinators.h"
 #include "server/durable/groups_state.h"
 #include "server/durable/holders.h"

@@ -1,7 +1,7 @@
 // Gives a group the tails of the checkpoints that it has not had yet, and attaches their holders.
 // The last checkpoint of every writer counts, because in a partition each knows other events.
 
-#include "proto/model/checkpoint_tail.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
 #include "server/durable/handover.h"
 #include "server/durable/holders.h"
 

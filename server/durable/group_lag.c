@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "proto/base/hash_table.h"
-#include "proto/model/checkpoint_tail.h"
-#include "proto/model/parked_event.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
+#include "proto/model/subscriptions/parked_event.h"
 #include "server/durable/groups_state.h"
 
 struct lag_count {

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/event.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
 #include "server/durable/groups_state.h"
 #include "server/session/node.h"
 #include "server/session/session.h"

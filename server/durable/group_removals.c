@@ -6,7 +6,7 @@
 // The other groups get no turn. When they have one later, they skip those removals, which the sweep
 // may have settled by then.
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "server/durable/groups_state.h"
 
 enum { REMOVALS_PER_TURN = 16 }; // looking up so many costs about as much as a group's turn

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/parked_event.h"
+#include "proto/model/subscriptions/parked_event.h"
 #include "server/durable/group_retries.h"
 
 // --- Arrivals ----------------------------------------------------------------------------------

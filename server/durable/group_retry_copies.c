@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/parked_event.h"
-#include "proto/model/removal.h"
+#include "proto/model/removal/removal.h"
+#include "proto/model/subscriptions/parked_event.h"
 #include "server/durable/group_retries.h"
 
 int retry_unwrap(const struct hosting *hosting, struct block **block)

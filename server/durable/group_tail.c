@@ -1,7 +1,7 @@
 // Writes the records of a group into the tail of its checkpoint. Times are stored as what is left
 // of them, so only the time between writing and reading depends on the clocks of two nodes.
 
-#include "proto/model/checkpoint_tail.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
 #include "server/durable/holders.h"
 
 enum { TAIL_IS_FULL = 1, RUN_BYTES_MAX = 256 };

@@ -5,7 +5,7 @@
 // read that checks them is outdated by the next trim before it is back. So the group finishes the
 // events up to the floor itself, and keeps its blocks for the events above the floor.
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "server/durable/groups_state.h"
 #include "server/session/subscription/subscription.h"
 

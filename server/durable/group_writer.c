@@ -5,10 +5,10 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/event.h"
-#include "proto/model/parked_event.h"
-#include "proto/model/slice.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/removal/ttl.h"
+#include "proto/model/subscriptions/parked_event.h"
 #include "server/durable/groups_state.h"
 
 #define ATTRIBUTE_WAS "was"

@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/event.h"
-#include "proto/model/subscription_row.h"
+#include "proto/model/events/event.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "server/durable/groups_state.h"
 
 int groups_new(struct service *service, struct groups **groups_out)

@@ -4,11 +4,11 @@
 #pragma once
 
 #include "proto/base/tree.h"
-#include "proto/model/block.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
-#include "proto/model/skipped_jobs.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/events/block.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
+#include "proto/model/subscriptions/skipped_jobs.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/durable/core/group.h"
 #include "server/session/call.h"
 

@@ -6,7 +6,7 @@
 
 #include <assert.h>
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "server/durable/attachments_state.h"
 #include "server/session/block_run.h"
 #include "server/session/node.h"

@@ -9,7 +9,7 @@
 #include "server/durable/handover.h"
 
 #include "proto/base/planted.h"
-#include "proto/model/checkpoint_tail.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
 #include "server/durable/coordinators.h"
 #include "server/durable/holders.h"
 

@@ -1,8 +1,8 @@
 // A collector keeps copies of its events until its TAKE is answered. A removal ends their leases,
 // but leaves these copies.
 
-#include "proto/model/event.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
 #include "server/durable/holders.h"
 
 uint64_t holder_count_deliveries(struct holder *holder)

@@ -11,8 +11,8 @@
 
 #include "proto/base/hash.h"
 #include "proto/base/planted.h"
-#include "proto/model/numbered.h"
-#include "proto/model/request_type.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/requests/request_type.h"
 #include "server/durable/holders.h"
 
 #define TEXT_UNREADABLE                                                                            \

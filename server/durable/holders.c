@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 
 enum {
     NAMED_HASH_KEY = 1,      // so that a named holder and another holder can have the same name

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "proto/base/bookmark_name.h"
-#include "proto/model/follower_names.h"
+#include "proto/model/subscriptions/follower_names.h"
 #include "proto/text/json_members.h"
 #include "proto/text/parse.h"
 #include "server/durable/groups_state.h"

@@ -4,7 +4,7 @@
 
 #include "proto/base/link_folder.h"
 #include "proto/base/list.h"
-#include "proto/model/follower.h"
+#include "proto/model/subscriptions/follower.h"
 #include "server/session/timer.h"
 
 struct call;

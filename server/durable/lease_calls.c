@@ -10,9 +10,9 @@
 #include <stdlib.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/model/follower_names.h"
-#include "proto/model/request_type.h"
-#include "proto/model/subscription_row.h"
+#include "proto/model/requests/request_type.h"
+#include "proto/model/subscriptions/follower_names.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "server/durable/attachments_state.h"
 #include "server/durable/holders.h"
 #include "server/durable/take_window.h"

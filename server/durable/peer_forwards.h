@@ -4,10 +4,10 @@
 #pragma once
 
 #include "proto/base/list.h"
-#include "proto/model/block.h"
-#include "proto/model/peer_message.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/cluster/peer_message.h"
+#include "proto/model/events/block.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "replication/replica.h"
 #include "server/durable/channel_table.h"
 

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/model/glob.h"
+#include "proto/model/reading/glob.h"
 #include "server/durable/groups_state.h"
 
 enum { REMOVED_LOG_MS = 60000 };

@@ -1,8 +1,8 @@
 // How far the durable subscriptions have got, as retention needs to know it.
 #pragma once
 
-#include "proto/model/subscription_event.h"
-#include "proto/model/tuning.h"
+#include "proto/model/subscriptions/subscription_event.h"
+#include "proto/model/subscriptions/tuning.h"
 
 struct groups;
 

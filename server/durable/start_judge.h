@@ -1,8 +1,8 @@
 // How the durable subscriptions ask the cluster whether a start is one of its positions.
 #pragma once
 
-#include "proto/model/request.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/requests/request.h"
 
 struct groups;
 

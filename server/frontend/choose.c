@@ -6,7 +6,7 @@
 #include <strings.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 #include "proto/wire/frame.h"
 #include "server/frontend/frontend.h"
 

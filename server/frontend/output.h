@@ -5,7 +5,7 @@
 #include <sys/uio.h>
 
 #include "proto/base/bytes.h"
-#include "proto/model/block.h"
+#include "proto/model/events/block.h"
 
 // A client's front end adds a further item only while fewer bytes than this wait. So small items
 // share a system call, and a client that does not read holds at most one large item.

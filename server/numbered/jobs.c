@@ -7,7 +7,7 @@
 
 #include "proto/base/prefetch.h"
 #include "proto/base/slab.h"
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
 #include "server/numbered/leader.h"
 #include "server/session/produce/numbered_request.h"
 #include "server/session/produce/produce_check.h"

@@ -2,7 +2,7 @@
 // that node takes them. This node has such a queue for itself, too. First loop only.
 #pragma once
 
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 
 struct jobs;
 struct leader;

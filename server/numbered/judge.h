@@ -2,7 +2,7 @@
 // stored. It has no state.
 #pragma once
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 
 // The last numbered event of a namespace.
 struct last_number {

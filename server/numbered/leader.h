@@ -4,9 +4,9 @@
 #pragma once
 
 #include "proto/base/list.h"
-#include "proto/model/block.h"
-#include "proto/model/numbered.h"
-#include "proto/model/reply.h"
+#include "proto/model/events/block.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/requests/reply.h"
 #include "replication/series_status.h"
 
 struct key_probe;

@@ -2,7 +2,7 @@
 // of the gaps that leave that trim. Also fetches the trimmed numbers and the runs that a request
 // lacks.
 
-#include "proto/model/removal.h"
+#include "proto/model/removal/removal.h"
 #include "server/numbered/leader_state.h"
 
 // --- Removals ----------------------------------------------------------------------------------

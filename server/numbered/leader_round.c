@@ -6,7 +6,7 @@
 // shows that no other leader had taken over, and it confirms the events that the verdict relied on.
 
 #include "proto/base/planted.h"
-#include "proto/model/format.h"
+#include "proto/model/cluster/format.h"
 #include "server/numbered/leader_state.h"
 
 enum {

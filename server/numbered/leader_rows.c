@@ -9,8 +9,8 @@
 
 #include "proto/base/hash.h"
 #include "proto/base/planted.h"
-#include "proto/model/event.h"
-#include "proto/model/step.h"
+#include "proto/model/events/event.h"
+#include "proto/model/numbered/step.h"
 #include "server/numbered/leader_state.h"
 
 enum {

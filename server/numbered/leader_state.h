@@ -8,7 +8,7 @@
 #pragma once
 
 #include "proto/base/prefetch.h"
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
 #include "server/numbered/leader.h"
 #include "server/numbered/row_cache.h"
 #include "server/numbered/slot.h"

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/transaction.h"
 #include "server/numbered/leader_step.h"
 
 enum { LOOK_AHEAD_STEPS_MAX = 32 * FETCH_QUESTIONS_MAX };

@@ -12,7 +12,7 @@
 #include <assert.h>
 
 #include "proto/base/prefetch.h"
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/transaction.h"
 #include "server/numbered/jobs.h"
 #include "server/numbered/request_list.h"
 #include "server/numbered/router_state.h"

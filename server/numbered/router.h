@@ -3,8 +3,8 @@
 // It also passes the requests of other members to this node's leader service. First loop only.
 #pragma once
 
-#include "proto/model/peer_message.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/cluster/peer_message.h"
+#include "proto/model/events/version_vector.h"
 #include "replication/series_status.h"
 
 struct backlog_watch;

@@ -4,8 +4,8 @@
 
 #include "server/numbered/slot.h"
 
-#include "proto/model/chunk.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/removal/ttl.h"
 
 enum {
     SLOT_BYTES_CLOSE = 2 * MIB, // only a single request makes a slot larger

@@ -3,9 +3,9 @@
 #pragma once
 
 #include "proto/base/hash.h"
-#include "proto/model/block.h"
-#include "proto/model/chunk.h"
-#include "proto/model/numbered.h"
+#include "proto/model/events/block.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/numbered/numbered.h"
 
 // The place of a slot in the series.
 struct slot_place {

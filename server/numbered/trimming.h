@@ -4,7 +4,7 @@
 #pragma once
 
 #include "proto/base/planted.h"
-#include "proto/model/trimmed.h"
+#include "proto/model/numbered/trimmed.h"
 #include "storage/row_lookup.h"
 
 struct cached_row;

@@ -1,6 +1,6 @@
 #include "server/retention/behind_seals.h"
 
-#include "proto/model/subscription_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/retention/retention_state.h"
 
 int behind_seals_add(struct removal *removal, const struct retention *retention, uint16_t actor,

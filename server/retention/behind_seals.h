@@ -2,8 +2,8 @@
 // `weir rm` names them in a removal of their own.
 #pragma once
 
-#include "proto/model/event.h"
-#include "proto/model/removal.h"
+#include "proto/model/events/event.h"
+#include "proto/model/removal/removal.h"
 
 struct retention;
 

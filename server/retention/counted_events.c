@@ -4,7 +4,7 @@
 
 #include "server/retention/counted_events.h"
 
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 
 void counted_events_deinit(struct counted_events *counted)
 {

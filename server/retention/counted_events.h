@@ -2,8 +2,8 @@
 // They bound the removal's position, and become its details.
 #pragma once
 
-#include "proto/model/removal.h"
-#include "proto/model/reply.h"
+#include "proto/model/removal/removal.h"
+#include "proto/model/requests/reply.h"
 #include "storage/store.h"
 
 // Zero-initialised, it has met nothing.

@@ -7,7 +7,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/subscription_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
 

@@ -2,7 +2,7 @@
 // pass reads little more than the new events. The keeper and dry runs both use it.
 #pragma once
 
-#include "proto/model/policy.h"
+#include "proto/model/removal/policy.h"
 #include "server/retention/event_writer.h"
 #include "server/retention/histogram.h"
 #include "server/retention/newest_events.h"

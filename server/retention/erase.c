@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "server/retention/retention_state.h"
 
 enum { ERASES_MAX = 256, TIMEOUT_DEFAULT_MS = 10000 };

@@ -2,8 +2,8 @@
 
 #include "server/retention/erased_copies.h"
 
-#include "proto/model/slice.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/subscriptions/subscription_event.h"
 
 // `ranges` names single events of the block, in its order. Sorts them by their kind of copy.
 static int sort_copies(struct bytes slices, struct bytes ranges, struct removal *parked,

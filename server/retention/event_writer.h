@@ -2,7 +2,7 @@
 // not refuse them.
 #pragma once
 
-#include "proto/model/removal.h"
+#include "proto/model/removal/removal.h"
 #include "storage/store.h"
 
 struct service;

@@ -4,8 +4,8 @@
 
 #include "proto/base/hash_table.h"
 #include "proto/base/list.h"
-#include "proto/model/removal.h"
-#include "proto/model/reply.h"
+#include "proto/model/removal/removal.h"
+#include "proto/model/requests/reply.h"
 #include "storage/store.h"
 
 struct newest_event {

@@ -4,7 +4,7 @@
 // reached that member.
 
 #include "proto/base/planted.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/retention/erased_copies.h"
 #include "server/retention/retention_state.h"
 

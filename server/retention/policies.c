@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/model/alarm.h"
+#include "proto/model/cluster/alarm.h"
 #include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/model/slice.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/retention/behind_seals.h"
 #include "server/retention/counted_events.h"
 #include "server/retention/remove_timers.h"

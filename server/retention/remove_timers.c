@@ -3,8 +3,8 @@
 
 #include "server/retention/remove_timers.h"
 
-#include "proto/model/format.h"
-#include "proto/model/slice.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/events/slice.h"
 #include "server/retention/retention_state.h"
 
 enum { STEP_TIMERS = 4096, STEP_BYTES = 256 * KIB };

@@ -5,7 +5,7 @@
 // position of the first one. If a timer was due in that time, the request is therefore repeated.
 #pragma once
 
-#include "proto/model/removal.h"
+#include "proto/model/removal/removal.h"
 #include "server/retention/event_writer.h"
 #include "server/retention/retention_read.h"
 #include "storage/timers_query.h"

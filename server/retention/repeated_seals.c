@@ -3,7 +3,7 @@
 // order, and a forced retirement leaves members out. Therefore the writer of the removal first
 // repeats the seal in its own strand.
 
-#include "proto/model/member_event.h"
+#include "proto/model/cluster/member_event.h"
 #include "server/retention/retention_state.h"
 
 enum { REPEATED_SEALS_MAX = 1000 }; // leaves room for the removals in the same append

@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#include "proto/model/policy.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/removal/policy.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/durable/progress.h"
 #include "server/retention/retention_state.h"
 

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "proto/base/bytes.h"
-#include "proto/model/event_id.h"
-#include "proto/model/misdating.h"
+#include "proto/model/events/event_id.h"
+#include "proto/model/removal/misdating.h"
 
 struct alarm_set;
 struct append;

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/base/instant.h"
-#include "proto/model/misdating.h"
+#include "proto/model/removal/misdating.h"
 #include "server/retention/event_writer.h"
 
 struct alarm_set;

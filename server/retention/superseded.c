@@ -9,8 +9,8 @@
 // a log without removals gets a timer, or events of subscriptions pile up in it, the node therefore
 // stores a removal that takes nothing.
 
-#include "proto/model/format.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/retention/retention_state.h"
 
 enum {

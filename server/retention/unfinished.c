@@ -8,9 +8,9 @@
 
 #include <stdlib.h>
 
-#include "proto/model/follower.h"
-#include "proto/model/glob.h"
-#include "proto/model/policy.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/removal/policy.h"
+#include "proto/model/subscriptions/follower.h"
 #include "server/durable/progress.h"
 #include "server/retention/retention_state.h"
 #include "server/retention/tally_scan.h"

@@ -6,10 +6,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/model/format.h"
-#include "proto/model/parked_event.h"
-#include "proto/model/slice.h"
-#include "proto/model/timer.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/subscriptions/parked_event.h"
 #include "proto/text/replies.h"
 #include "server/retention/retention_state.h"
 

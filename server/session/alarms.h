@@ -1,7 +1,7 @@
 // The alarms of a node, as every status reply lists them.
 #pragma once
 
-#include "proto/model/alarm.h"
+#include "proto/model/cluster/alarm.h"
 
 struct service;
 

@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "server/session/access/audit.h"
 #include "server/session/metrics.h"
 #include "server/session/node.h"

@@ -1,8 +1,8 @@
 // Makes the call for a client's request, and names the reasons for which it cannot be sent.
 
-#include "proto/model/follower.h"
-#include "proto/model/request_type.h"
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/requests/request_type.h"
+#include "proto/model/subscriptions/follower.h"
 #include "server/session/access/access.h"
 #include "server/session/ask.h"
 #include "server/session/node.h"

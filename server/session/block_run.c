@@ -2,7 +2,7 @@
 
 #include <assert.h>
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 
 static void next_chunk(struct bytes *rest, struct block_run *out)
 {

@@ -2,8 +2,8 @@
 // without a look at them. Of blocks that were made in this process: nothing is checked.
 #pragma once
 
-#include "proto/model/block.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/block.h"
+#include "proto/model/events/slice.h"
 
 struct block_run {
     uint16_t actor;

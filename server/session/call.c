@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 
 struct call *call_from(const struct request *request)
 {

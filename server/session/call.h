@@ -2,8 +2,8 @@
 // letter. Its row in the table of requests (request_type.h) says how it is copied and routed.
 #pragma once
 
-#include "proto/model/request.h"
-#include "proto/model/skipped_jobs.h"
+#include "proto/model/requests/request.h"
+#include "proto/model/subscriptions/skipped_jobs.h"
 #include "server/session/letter.h"
 
 struct attachments;

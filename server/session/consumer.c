@@ -10,8 +10,8 @@
 #include <stdlib.h>
 
 #include "proto/base/utf8.h"
-#include "proto/model/format.h"
-#include "proto/model/gone_doubt.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/removal/gone_doubt.h"
 #include "server/session/access/audit.h"
 #include "server/session/ask.h"
 #include "server/session/node.h"

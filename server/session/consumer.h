@@ -4,7 +4,7 @@
 #pragma once
 
 #include "proto/base/list.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "server/session/service.h"
 
 struct consumer;

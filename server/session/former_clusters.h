@@ -5,7 +5,7 @@
 #include <stdint.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
 
 // Newest first. Zero-initialised is empty.
 struct former_clusters {

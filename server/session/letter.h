@@ -6,11 +6,11 @@
 #include <assert.h>
 
 #include "proto/base/list.h"
-#include "proto/model/block.h"
-#include "proto/model/farewell.h"
-#include "proto/model/kept_notice.h"
-#include "proto/model/reply.h"
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
+#include "proto/model/events/block.h"
+#include "proto/model/removal/kept_notice.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/subscriptions/farewell.h"
 #include "server/session/service.h"
 
 struct consumer;

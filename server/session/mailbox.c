@@ -6,7 +6,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "server/session/block_run.h"
 #include "server/session/call.h"
 #include "server/session/node.h"

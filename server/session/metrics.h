@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/latency.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/session/produce/refusals.h"
 #include "server/session/service.h"
 

@@ -8,7 +8,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/cluster_timeout.h"
 #include "proto/base/instant.h"
-#include "proto/model/alarm.h"
+#include "proto/model/cluster/alarm.h"
 #include "server/delivery/step_budget.h"
 #include "server/delivery/window_budget.h"
 #include "server/session/access/audit.h"

@@ -1,7 +1,7 @@
 // Lets a client read its last write, although it has made that at another node.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "server/session/waiter.h"
 
 // A session's state.

@@ -4,7 +4,7 @@
 
 #include "server/session/readiness.h"
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "server/session/access/access.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"

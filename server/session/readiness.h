@@ -3,7 +3,7 @@
 
 #include <stdbool.h>
 
-#include "proto/model/reply.h"
+#include "proto/model/requests/reply.h"
 
 struct denial;
 struct reason;

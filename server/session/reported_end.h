@@ -5,7 +5,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct service;
 

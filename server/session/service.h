@@ -4,9 +4,9 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
-#include "proto/model/block.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/events/block.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 
 // What clients are told from several places.
 #define TEXT_NODE_STOPPING "this node is stopping: use another one"

@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "server/session/access/access.h"
 #include "server/session/access/audit.h"
 #include "server/session/access/client_list.h"

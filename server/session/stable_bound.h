@@ -3,7 +3,7 @@
 // The bound never gets ahead of the loop's feed, so the feed has matched every event inside it.
 #pragma once
 
-#include "proto/model/accounted.h"
+#include "proto/model/removal/accounted.h"
 #include "storage/store.h"
 
 struct service;

@@ -1,7 +1,7 @@
 // The read that turns a start at an id or a time into a cursor.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "storage/store.h"
 
 // Makes `read` one that finds what lies before an id or a time, as far as `upper` goes. ERR_MEMORY.

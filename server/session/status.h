@@ -1,7 +1,7 @@
 // What a node says about itself.
 #pragma once
 
-#include "proto/model/reply.h"
+#include "proto/model/requests/reply.h"
 
 struct service;
 

@@ -3,7 +3,7 @@
 
 #include "server/session/stripping.h"
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "server/session/block_run.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"

@@ -2,7 +2,7 @@
 
 #include <assert.h>
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "server/session/block_run.h"
 #include "server/session/metrics.h"
 #include "server/session/node.h"

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/list.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "server/session/timer.h"
 
 struct service;

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/bytes.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 // Chunks that become visible together: those of one produce or slot, or of produces that share a
 // chunk. To save memory, several such groups may be merged into one.

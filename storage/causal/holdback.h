@@ -2,7 +2,7 @@
 // commit, which adds its chunks, plans, writes the record, and then applies the plan or undoes it.
 #pragma once
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/causal/delivery_map.h"
 #include "storage/causal/recorded_causes.h"
 #include "storage/causal/view.h"

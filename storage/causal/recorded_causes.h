@@ -1,7 +1,7 @@
 // The causes that the log had recorded when the node started.
 #pragma once
 
-#include "proto/model/strand_causes.h"
+#include "proto/model/cluster/strand_causes.h"
 
 struct store;
 

@@ -1,7 +1,7 @@
 // Events that a node has reported to clients without having them, kept over a clean stop.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct store;
 

@@ -1,7 +1,7 @@
 // Which stored events clients may see, and which causes the others wait for.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 // A zero-initialised struct is valid, but shows nothing.
 struct causal_view {

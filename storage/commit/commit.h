@@ -2,7 +2,7 @@
 // commit: how appends of each kind go into the batch that is about to be written.
 #pragma once
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/causal/holdback.h"
 #include "storage/causal/relayed_events.h"
 #include "storage/commit/lane_table.h"

@@ -10,7 +10,7 @@
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/thin_chunk.h"
 #include "storage/change_copies.h"
 #include "storage/commit/commit.h"
 #include "storage/removal/sweep.h"

@@ -3,7 +3,7 @@
 // of recent blocks, so that the code that follows that cache never has to hide anything.
 
 #include "proto/base/planted.h"
-#include "proto/model/member_event.h"
+#include "proto/model/cluster/member_event.h"
 #include "storage/commit/commit.h"
 #include "storage/commit/lifetime.h"
 #include "storage/key_tally.h"

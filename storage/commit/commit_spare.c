@@ -4,8 +4,8 @@
 //   "postponed/", the id of the removal's event -> the data of that event
 // An empty value only marks the id from which on readers must not account for an actor's removals.
 
-#include "proto/model/rescue_record.h"
-#include "proto/model/spare_record.h"
+#include "proto/model/cluster/rescue_record.h"
+#include "proto/model/cluster/spare_record.h"
 #include "storage/commit/commit.h"
 #include "storage/commit/lifetime.h"
 #include "storage/removal/gone_records.h"

@@ -3,7 +3,7 @@
 
 #include "proto/base/bytes.h"
 #include "proto/base/hash.h"
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 enum {
     LANES_MAX = 65536,                  // of each kind: with and without a repeat

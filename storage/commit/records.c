@@ -1,6 +1,6 @@
 // What is read once, at a start: the records that the cluster keeps beside the log, and the events
 // of a system namespace.
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/change_copies.h"
 #include "storage/commit/commit.h"
 #include "storage/commit/lifetime.h"

@@ -3,8 +3,8 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
-#include "proto/model/chunk.h"
-#include "proto/model/series_event.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/numbered/series_event.h"
 #include "storage/commit/commit.h"
 #include "storage/commit/lifetime.h"
 #include "storage/commit/recovery_strands.h"

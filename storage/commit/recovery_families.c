@@ -4,7 +4,7 @@
 // grow, so the wider range is the newer one, and the other families are made to follow it.
 
 #include "proto/base/limits.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/thin_chunk.h"
 #include "storage/commit/commit.h"
 #include "storage/removal/gone_records.h"
 #include "storage/removal/timer_lists.h"

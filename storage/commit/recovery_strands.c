@@ -9,9 +9,9 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
-#include "proto/model/chunk.h"
-#include "proto/model/cut_record.h"
-#include "proto/model/series_event.h"
+#include "proto/model/cluster/cut_record.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/numbered/series_event.h"
 #include "storage/removal/gone_records.h"
 #include "storage/removal/sweep_state.h"
 
@@ -378,8 +378,8 @@ static int head_below(struct store *store, struct disk_iterator *strands, uint64
     return strand_chunk_hash(store, end->actor, place.first, &place, &end->hash);
 }
 
-// A strand whose end the cluster does not want here any more: see proto/model/cut_record.h. One
-// that cannot be cut stays as it is.
+// A strand whose end the cluster does not want here any more: see proto/model/cluster/cut_record.h.
+// One that cannot be cut stays as it is.
 static int recover_cut(struct store *store, struct disk_iterator *strands, uint16_t actor,
                        struct cuts *cuts)
 {

@@ -21,5 +21,5 @@ struct cuts {
     bool has_own;
 };
 
-// Obeys the records of proto/model/cut_record.h.
+// Obeys the records of proto/model/cluster/cut_record.h.
 int recover_cuts(struct store *store, struct cuts *cuts) MUST_CHECK;

@@ -2,7 +2,7 @@
 
 #include "storage/index/calendar.h"
 
-#include "proto/model/event_encoding.h"
+#include "proto/model/events/event_encoding.h"
 #include "storage/index/calendar_keys.h"
 #include "storage/index/internal.h"
 

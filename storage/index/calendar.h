@@ -1,9 +1,10 @@
-// The calendar: the rows that the index derives from the records of timers (proto/model/timer.h).
+// The calendar: the rows that the index derives from the records of timers
+// (proto/model/numbered/timer.h).
 //
 // It still has the rows of erased timers, so the caller must ask the log whether a SET remains.
 #pragma once
 
-#include "proto/model/timer.h"
+#include "proto/model/numbered/timer.h"
 #include "storage/index/run_search.h"
 
 // The index gives the SETs of many targets one name, so that a million targets are not a million

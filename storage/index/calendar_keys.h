@@ -12,7 +12,7 @@
 
 #include <assert.h>
 
-#include "proto/model/event_encoding.h"
+#include "proto/model/events/event_encoding.h"
 #include "storage/index/calendar.h"
 
 enum {

@@ -4,7 +4,7 @@
 
 #include "storage/index/internal.h"
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 
 enum { NAMES_PER_STEP = 4096 };
 

@@ -8,10 +8,10 @@
 // readers all the same, and is added again after a restart.
 #pragma once
 
-#include "proto/model/chunk.h"
-#include "proto/model/filter.h"
-#include "proto/model/namespace_row.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/reading/filter.h"
+#include "proto/model/reading/namespace_row.h"
 
 struct disk;
 struct index;

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 
 enum {
     PAGE_EXAMINED_MAX = 16384,

@@ -11,7 +11,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 
 int index_number_decode(struct bytes value, uint32_t *number_out)
 {

@@ -17,7 +17,7 @@
 // one; 64 + n and n ascending bytes, 2 <= n <= 7; or 72 and a mask in 8 bytes, big-endian.
 #pragma once
 
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 #include "storage/index/index.h"
 
 enum {

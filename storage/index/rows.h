@@ -3,7 +3,7 @@
 // flush.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 #include "storage/row_lookup.h"
 
 struct disk_iterator;

@@ -2,7 +2,7 @@
 // the log never returns while the store is open, so an entry stays true. Thread-safe.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct empty_prefixes;
 

@@ -3,7 +3,7 @@
 #include <sys/param.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
 #include "storage/indexer/indexer.h"
 
 enum {

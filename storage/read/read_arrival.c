@@ -5,7 +5,7 @@
 
 #include "proto/base/code_probe.h"
 #include "proto/base/limits.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "storage/read/passage.h"
 #include "storage/read/steps.h"
 #include "storage/removal/hidden.h"

@@ -9,9 +9,9 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/chunk_prefix.h"
-#include "proto/model/numbered.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk_prefix.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/read/readers.h"
 #include "storage/read/safe_search.h"
 #include "storage/read/source.h"

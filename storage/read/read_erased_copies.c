@@ -5,9 +5,9 @@
 
 #include <stdlib.h>
 
-#include "proto/model/parked_event.h"
-#include "proto/model/slice.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/subscriptions/parked_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "storage/read/steps.h"
 #include "storage/removal/gone_records.h"
 #include "storage/store_state.h"

@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "storage/index/rows.h"
 #include "storage/indexer/indexer.h"
 #include "storage/key_tally.h"

@@ -13,7 +13,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "storage/indexer/indexer.h"
 #include "storage/read/first_hit.h"
 #include "storage/read/latest.h"

@@ -4,8 +4,8 @@
 
 #include <stdlib.h>
 
-#include "proto/model/namespace_row.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/reading/namespace_row.h"
 #include "storage/indexer/indexer.h"
 #include "storage/read/remaining.h"
 #include "storage/read/steps.h"

@@ -11,7 +11,7 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/thin_chunk.h"
 #include "storage/read/passage.h"
 #include "storage/read/steps.h"
 #include "storage/removal/hidden.h"

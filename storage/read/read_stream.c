@@ -12,8 +12,8 @@
 
 #include "proto/base/compress.h"
 #include "proto/base/planted.h"
-#include "proto/model/numbered.h"
-#include "proto/model/page_walk.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/numbered/page_walk.h"
 #include "storage/numbered_names.h"
 #include "storage/read/readers.h"
 #include "storage/read/steps.h"

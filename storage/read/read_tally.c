@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/base/list.h"
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "storage/read/source.h"
 #include "storage/read/steps.h"
 #include "storage/store_state.h"

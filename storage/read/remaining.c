@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "storage/read/source.h"
 #include "storage/removal/hidden.h"
 

@@ -3,7 +3,7 @@
 // Call these functions only inside a step of a read.
 #pragma once
 
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "storage/store_state.h"
 
 // Zero-initialise it, and set the first two members.

@@ -2,7 +2,7 @@
 // of each produce or slot, or none.
 #pragma once
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 
 struct read;
 struct safe_search;

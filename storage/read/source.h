@@ -3,9 +3,9 @@
 // hold matching events. What a canonical read is made of.
 #pragma once
 
-#include "proto/model/chunk.h"
-#include "proto/model/filter.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/reading/filter.h"
 
 struct chunk_source;
 struct read;

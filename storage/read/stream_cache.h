@@ -4,8 +4,8 @@
 #pragma once
 
 #include "proto/base/hash.h"
-#include "proto/model/block.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/block.h"
+#include "proto/model/events/version_vector.h"
 
 struct stream_cache;
 

@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/read/steps.h"
 
 enum {

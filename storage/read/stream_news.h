@@ -2,7 +2,7 @@
 // series, and has a fixed size. Any thread may use it, and it never reads the disk.
 #pragma once
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 
 struct recent;
 struct stream_news;

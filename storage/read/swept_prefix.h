@@ -3,8 +3,8 @@
 #pragma once
 
 #include "proto/base/planted.h"
-#include "proto/model/filter.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/reading/filter.h"
 
 struct store;
 

@@ -9,7 +9,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/store_state.h"
 
 // The next series uses the numbers after a seal again. So a trim from after the seal, or its copy

@@ -1,8 +1,8 @@
-// Reads the trimmed numbers of one namespace (proto/model/trimmed.h): its newest trim, and then its
-// gaps in order, recent and stored alike. All of them are read as of one moment.
+// Reads the trimmed numbers of one namespace (proto/model/numbered/trimmed.h): its newest trim, and
+// then its gaps in order, recent and stored alike. All of them are read as of one moment.
 #pragma once
 
-#include "proto/model/trimmed.h"
+#include "proto/model/numbered/trimmed.h"
 #include "storage/removal/gone_records.h"
 
 // The removals of a namespace that are not the leader's trims.

@@ -3,7 +3,7 @@
 // An entry may outlive its chunk, and a chunk may have several entries.
 #pragma once
 
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 #include "storage/disk/disk.h"
 
 #define META_DUE "due/"

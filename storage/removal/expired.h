@@ -1,8 +1,8 @@
 // The removals that expired events need. READ_EXPIRED collects them over several steps.
 #pragma once
 
-#include "proto/model/misdating.h"
-#include "proto/model/removal.h"
+#include "proto/model/removal/misdating.h"
+#include "proto/model/removal/removal.h"
 #include "storage/removal/due_list.h"
 
 struct store;

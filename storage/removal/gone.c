@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/waiting.h"
 
 enum {

@@ -9,10 +9,10 @@
 #include <stdatomic.h>
 
 #include "proto/base/list.h"
-#include "proto/model/accounted.h"
-#include "proto/model/chunk.h"
-#include "proto/model/removal.h"
-#include "proto/model/trimmed.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/numbered/trimmed.h"
+#include "proto/model/removal/accounted.h"
+#include "proto/model/removal/removal.h"
 #include "storage/removal/replaced_names.h"
 
 struct original_names;
@@ -37,7 +37,8 @@ int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
 void pending_removal_free(struct pending_removal *pending);
 void pending_removals_free(struct list_node *list);
 
-// Whether it is a gap that a series has stored (proto/model/trimmed.h). If so, sets the gap.
+// Whether it is a gap that a series has stored (proto/model/numbered/trimmed.h). If so, sets the
+// gap.
 bool pending_removal_gap(const struct pending_removal *pending, struct gap *gap_out);
 
 // The summary of all removals, pending or settled. The commit writes it to `meta`.

@@ -1,6 +1,6 @@
 // Compares cursors, and the removals that they account for, with the summary of all removals.
 
-#include "proto/model/removal_details.h"
+#include "proto/model/removal/removal_details.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 

@@ -15,9 +15,9 @@
 
 #include "proto/base/code_probe.h"
 #include "proto/base/planted.h"
-#include "proto/model/gone_notice.h"
-#include "proto/model/numbered.h"
-#include "proto/model/trimmed.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/numbered/trimmed.h"
+#include "proto/model/removal/gone_notice.h"
 #include "storage/removal/gone_names.h"
 #include "storage/removal/gone_records.h"
 #include "storage/removal/gone_report.h"

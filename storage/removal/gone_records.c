@@ -4,7 +4,7 @@
 #include "storage/removal/gone_records.h"
 
 #include "proto/base/planted.h"
-#include "proto/model/spare_record.h"
+#include "proto/model/cluster/spare_record.h"
 #include "storage/store_state.h"
 
 #define META_GONE "gone"

@@ -6,8 +6,8 @@
 //   "lost/", actor, first, last                -> the serial of a range that was given up
 //   "expired/", name, a zero byte, id, serial  -> the removal's id, and the entry's first counter
 //   "numbers/", name, a zero byte, number, serial -> the removal's id, and its gap
-// A stored gap (proto/model/trimmed.h) has the kind 'g', and its last counter before the serial. It
-// also has a record in "numbers/", under its last number.
+// A stored gap (proto/model/numbered/trimmed.h) has the kind 'g', and its last counter before the
+// serial. It also has a record in "numbers/", under its last number.
 // Otherwise the kind is 'n' for an exact name and 'p' for a pattern. A settled removal that lists
 // namespaces has the byte 1 in place of the zero byte, so that searches can skip the many records
 // of that kind. Each entry of its list has a record in "expired/" instead, with the entry's last

@@ -1,8 +1,8 @@
 #include "storage/removal/gone_report.h"
 
 #include "proto/base/link_folder.h"
-#include "proto/model/gone_notice.h"
-#include "proto/model/removal.h"
+#include "proto/model/removal/gone_notice.h"
+#include "proto/model/removal/removal.h"
 
 void report_clear(struct gone_report *report)
 {

@@ -1,7 +1,7 @@
 // Merges the losses that concern a read into its report (struct gone_report).
 #pragma once
 
-#include "proto/model/position.h"
+#include "proto/model/subscriptions/position.h"
 #include "storage/store.h"
 
 // Events that a removal takes, a lost range, or the holes whose removals have not arrived.

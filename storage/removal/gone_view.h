@@ -2,8 +2,8 @@
 // the reader must be told (gone_view_advance). It then hides events by that view (chunk_hidden).
 #pragma once
 
-#include "proto/model/accounted.h"
-#include "proto/model/position.h"
+#include "proto/model/removal/accounted.h"
+#include "proto/model/subscriptions/position.h"
 
 struct store_port;
 

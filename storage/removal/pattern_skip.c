@@ -1,6 +1,6 @@
 // A pattern can match a name only if its text before the first special byte is a prefix of the name
-// (see proto/model/glob.h). A backslash counts as special, because any character may be escaped.
-// The one exception is EVERYTHING, which also matches names without a leading slash.
+// (see proto/model/reading/glob.h). A backslash counts as special, because any character may be
+// escaped. The one exception is EVERYTHING, which also matches names without a leading slash.
 
 #include "storage/removal/pattern_skip.h"
 

@@ -4,7 +4,7 @@
 #include "storage/removal/replaced_names.h"
 
 #include "proto/base/hash.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 

@@ -2,7 +2,7 @@
 // trim, or a removal of the policy `last`. Its size is fixed, so names may share an entry.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct pending_removal;
 

@@ -13,9 +13,9 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/format.h"
-#include "proto/model/removal.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/removal/removal.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "storage/change_copies.h"
 #include "storage/removal/gone.h"
 #include "storage/removal/sweep_state.h"

@@ -15,8 +15,8 @@
 #include <sys/param.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/subscription_event.h"
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "storage/removal/gone_records.h"
 #include "storage/removal/sweep_state.h"
 #include "storage/removal/ttl_list.h"

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/base/planted.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/thin_chunk.h"
 #include "storage/index/rows.h"
 #include "storage/removal/due_list.h"
 #include "storage/removal/gone_records.h"

@@ -1,5 +1,6 @@
-// The sweep's work on trims and stored gaps (proto/model/trimmed.h). Each trim repeats much of the
-// previous one, so only its new part is searched for events, and for stored gaps that it covers.
+// The sweep's work on trims and stored gaps (proto/model/numbered/trimmed.h). Each trim repeats
+// much of the previous one, so only its new part is searched for events, and for stored gaps that
+// it covers.
 
 #include "storage/removal/gone_records.h"
 #include "storage/removal/sweep_state.h"

@@ -1,6 +1,6 @@
 #include "storage/removal/timer_lists.h"
 
-#include "proto/model/removal.h"
+#include "proto/model/removal/removal.h"
 
 // A cancel that is repeated for so long after the due time still gets the same answer.
 #define CANCEL_KEPT_MS ((uint64_t)10 * 60 * 1000)

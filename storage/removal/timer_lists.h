@@ -5,8 +5,8 @@
 //   DUE_TIMER_NOTE  each chunk with notes, under the lowest timer_note_kept_until_ms
 #pragma once
 
-#include "proto/model/chunk.h"
-#include "proto/model/timer.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/numbered/timer.h"
 #include "storage/removal/due_list.h"
 
 enum timer_list { TIMER_LIST_CANCELLED, TIMER_LIST_SETS, TIMER_LIST_NOTES, TIMER_LISTS_COUNT };

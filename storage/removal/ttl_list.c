@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "storage/store_state.h"
 
 static uint64_t earlier_ms(uint64_t a_ms, uint64_t b_ms)

@@ -6,7 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/removal/due_list.h"
 
 // Walks begin at `floor_ms`, so that they do not pass the tombstones of all earlier entries.

@@ -1,11 +1,11 @@
 // Events of access, and rights: what is taken is written as what was read, so every node makes the
 // same of it.
 
-#include "proto/model/access_event.h"
+#include "proto/model/access/access_event.h"
 
 #include <assert.h>
 
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "tests/fuzz/fuzz_target.h"
 
 static void check_rights(struct bytes bytes)

@@ -1,7 +1,7 @@
 // Chunks, as they come and with their hashes made right, so that what lies behind the hashes is
 // reached too: what is validated can be walked.
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 
 #include <assert.h>
 #include <stdlib.h>

@@ -1,7 +1,7 @@
 // Derived tokens, as text and as bytes: an accepted token has one text, and only the rights that a
 // maker could have given it.
 
-#include "proto/model/derived_token.h"
+#include "proto/model/access/derived_token.h"
 
 #include <assert.h>
 

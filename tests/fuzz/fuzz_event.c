@@ -1,7 +1,7 @@
 // Events, back to back: both ways of reading agree, views stay inside, and what is read can be
 // written and read again.
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 
 #include <stdlib.h>
 

@@ -1,6 +1,6 @@
 // Ids as text: what is read is a valid id, and can be written and read again.
 
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 #include <assert.h>
 

@@ -1,12 +1,12 @@
 // A pattern, a newline, and a name: matches begin with the prefix, and a filter of the pattern
 // agrees with its glob.
 
-#include "proto/model/filter.h"
+#include "proto/model/reading/filter.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "tests/fuzz/fuzz_target.h"
 
 static void check(const struct glob *glob, const struct filter *filter, struct bytes name)

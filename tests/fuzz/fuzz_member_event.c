@@ -1,7 +1,7 @@
 // Events about members: what is taken is written as what was read, but for flags that are not known
 // and what follows; so every node makes the same of it.
 
-#include "proto/model/member_event.h"
+#include "proto/model/cluster/member_event.h"
 
 #include <assert.h>
 

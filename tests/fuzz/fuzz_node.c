@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/format.h"
+#include "proto/model/cluster/format.h"
 #include "server/cluster/cluster.h"
 #include "server/turn.h"
 #include "storage/identity.h"

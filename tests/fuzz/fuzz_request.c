@@ -3,7 +3,7 @@
 
 #include <assert.h>
 
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/transaction.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "tests/fuzz/fuzz_target.h"

@@ -1,6 +1,6 @@
 // Slices, back to back: views stay inside, and their events can be walked.
 
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 
 #include <assert.h>
 

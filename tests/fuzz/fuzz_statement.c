@@ -6,7 +6,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "tests/fuzz/fuzz_target.h"
 
 static void check_values(const struct statement *statement, struct bytes data)

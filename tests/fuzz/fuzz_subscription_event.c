@@ -1,12 +1,12 @@
 // Events about durable subscriptions, and positions: what is taken is written as what was read, so
 // every node makes the same of it.
 
-#include "proto/model/subscription_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 
 #include <assert.h>
 
-#include "proto/model/checkpoint_tail.h"
-#include "proto/model/follower.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
+#include "proto/model/subscriptions/follower.h"
 #include "tests/fuzz/fuzz_target.h"
 
 static void check_position(struct bytes bytes)

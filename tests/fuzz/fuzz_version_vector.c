@@ -1,6 +1,6 @@
 // Vectors as msgpack and as text: what is read is sorted, and can be written and read again.
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 #include <assert.h>
 

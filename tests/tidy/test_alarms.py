@@ -6,7 +6,7 @@ import re
 
 import tidy
 
-TABLE = "proto/model/alarm.h"
+TABLE = "proto/model/cluster/alarm.h"
 DOCUMENT = "docs/alarms.md"
 FOLDERS = ("replication/", "server/")
 

@@ -11,7 +11,7 @@ PHRASES = (
     "Likely cause: ",  # a message of a package quotes this sentence
     "before secure TLS connection",  # an error of Node.js, which has no code
 )
-REWORDING = "proto/model/error_text.c"  # it only rewords texts for people
+REWORDING = "proto/model/requests/error_text.c"  # it only rewords texts for people
 # These files read the texts of other programs, or weir's own formats.
 OTHER_TEXTS = re.compile(r"/(bucket/|amqp|kafka|postgres|disk_rocksdb|backup_list|command_help)")
 TESTS = re.compile(r"(^|/)tests?/|_test\.go$")

@@ -11,11 +11,17 @@ MODEL = BASE + ["proto/model/"]
 PROTO = MODEL + ["proto/wire/"]
 TEXT = ["proto/text/"]
 OS = ["proto/os/"]
+
+
+def model(*names: str) -> list[str]:
+    return [f"proto/model/{name}.h" for name in names]
+
+
 PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
-PROGRAM += ["proto/model/error_text.h"]  # rewords the errors of nodes
+PROGRAM += model("requests/error_text")  # rewords the errors of nodes
 # Code that two commands need goes to common/ or follow/, unless one is built on the other.
 COMMAND = PROGRAM + OS + ["client-cli/common/"]
-COPYING_COMMAND = COMMAND + ["proto/model/ttl.h"]  # a copy gets the time to live that is left
+COPYING_COMMAND = COMMAND + model("removal/ttl")  # a copy gets the time to live that is left
 FOLLOWER = COMMAND + ["client-cli/follow/"]
 PART_OF_LOG = MODEL + [
     "storage/change_copies.h",
@@ -179,79 +185,80 @@ TABLE = {
     "client/blocking": PROTO + ["proto/tls/", "client/"],
     "client-cli": PROGRAM + ["client-cli/"],
     "client-cli/admin": COMMAND
-    + ["proto/model/glob.h"]  # which policies overlap
-    + ["proto/model/alarm.h"]  # the alarms that fail a verify
-    + ["proto/model/format.h"]  # the formats for which the status suggests an upgrade
+    + model("reading/glob")  # which policies overlap
+    + model("cluster/alarm")  # the alarms that fail a verify
+    + model("cluster/format")  # the formats for which the status suggests an upgrade
     # Signing needs no client.
-    + ["proto/model/derived_token.h", "proto/model/rights_text.h", "proto/model/token.h"],
+    + model("access/derived_token", "access/rights_text", "access/token"),
     "client-cli/common": PROGRAM
     + ["proto/os/service_manager.h"]
     + ["proto/tls/authorities.h"]  # for libcurl
     + ["proto/os/systemd_copy.h"]  # a refused token may need a restart
-    + ["proto/model/number_range.h"]  # notices name numbers
-    + ["proto/model/gone_doubt.h", "proto/model/gone_notice.h"]  # and causes, as a node does
-    + ["proto/model/numbered.h"]  # the cursor of a barrier
-    + ["proto/model/attribute_match.h"]  # --attr and --attr-any
-    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # positions are checked
+    + model("numbered/number_range")  # notices name numbers
+    + model("removal/gone_doubt", "removal/gone_notice")  # and causes, as a node does
+    + model("numbered/numbered")  # the cursor of a barrier
+    + model("reading/attribute_match")  # --attr and --attr-any
+    + model("reading/resume_cursor", "events/version_vector"),  # positions are checked
     "client-cli/follow": COMMAND
-    + ["proto/model/retry_backoff.h"]  # the pauses between attempts
-    + ["proto/model/token.h"]  # a token file is checked before the first attempt
-    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # bookmarks are cursors
+    + model("subscriptions/retry_backoff")  # the pauses between attempts
+    + model("access/token")  # a token file is checked before the first attempt
+    + model("reading/resume_cursor", "events/version_vector"),  # bookmarks are cursors
     "client-cli/archive": FOLLOWER
     + ["client-cli/bucket/bucket.h"]
-    + ["proto/model/accounted.h"]  # whether a reader knows of earlier removals
-    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # files end at cursors
+    + model("removal/accounted")  # whether a reader knows of earlier removals
+    + model("reading/resume_cursor", "events/version_vector"),  # files end at cursors
     "client-cli/backup": FOLLOWER
     + ["client-cli/bucket/bucket.h"]
-    + ["proto/model/chunk.h", "proto/model/version_vector.h"]  # what backups are made of
-    + ["proto/model/numbered.h"]  # a hole in a series may be a timer
-    + ["proto/model/thin_chunk.h"],  # a backup may end inside an empty range
+    + model("events/chunk", "events/version_vector")  # what backups are made of
+    + model("numbered/numbered")  # a hole in a series may be a timer
+    + model("events/thin_chunk"),  # a backup may end inside an empty range
     "client-cli/bench": COMMAND,
     "client-cli/blobs": COMMAND,
     "client-cli/bucket": COMMAND + ["client-cli/follow/reporter.h"],  # an outage is reported
     "client-cli/connect": FOLLOWER
-    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"]  # positions are cursors
-    + ["proto/model/namespace.h"]  # whether data is UTF-8
+    + model("reading/resume_cursor", "events/version_vector")  # positions are cursors
+    + model("events/namespace")  # whether data is UTF-8
     + ["proto/yaml/"]  # the file of a projection
     + ["proto/tls/authorities.h"]  # for the adapters' libraries
-    + ["proto/model/attribute_match.h"]  # the longest name of an attribute
-    + ["proto/model/parked_event.h", "proto/model/retry_backoff.h"]  # webhooks
+    + model("reading/attribute_match")  # the longest name of an attribute
+    + model("subscriptions/parked_event", "subscriptions/retry_backoff")  # webhooks
     + ["client-cli/subscriptions/"],  # webhooks
     "client-cli/link": COPYING_COMMAND
     + ["client-cli/follow/"]
-    + ["proto/model/glob.h"]  # mistakes in its options
-    + ["proto/model/follower.h"]  # when a link counts as failing
-    + ["proto/model/misdating.h"]  # the age of an event that a slow clock has stamped
-    + ["proto/model/version_vector.h"]  # how far the backup of a restored target reached
-    + ["proto/model/resume_cursor.h"],  # a transaction may end inside a batch
+    + model("reading/glob")  # mistakes in its options
+    + model("subscriptions/follower")  # when a link counts as failing
+    + model("removal/misdating")  # the age of an event that a slow clock has stamped
+    + model("events/version_vector")  # how far the backup of a restored target reached
+    + model("reading/resume_cursor"),  # a transaction may end inside a batch
     "client-cli/produce": COPYING_COMMAND
-    + ["proto/model/import_record.h"]
-    + ["proto/model/resume_cursor.h", "proto/model/version_vector.h"],  # how far a link has copied
+    + model("events/import_record")
+    + model("reading/resume_cursor", "events/version_vector"),  # how far a link has copied
     "client-cli/subscriptions": COPYING_COMMAND
-    + ["proto/model/parked_event.h"]  # a replay names its progress as the node does
-    + ["proto/model/retry_backoff.h"]  # exec pauses as the coordinator does
-    + ["proto/model/attribute_match.h", "proto/model/namespace.h"]  # a consumer checks its events
-    + ["proto/model/timer.h"]  # a reply has the id of the timer that its job came from
-    + ["proto/model/glob.h"],  # exec must not receive its own replies
-    "client-cli/serve": COMMAND + ["proto/model/ttl.h"],
+    + model("subscriptions/parked_event")  # a replay names its progress as the node does
+    + model("subscriptions/retry_backoff")  # exec pauses as the coordinator does
+    + model("reading/attribute_match", "events/namespace")  # a consumer checks its events
+    + model("numbered/timer")  # a reply has the id of the timer that its job came from
+    + model("reading/glob"),  # exec must not receive its own replies
+    "client-cli/serve": COMMAND + model("removal/ttl"),
     "client-cli/run": COMMAND
     + ["client-cli/subscriptions/"]
-    + ["proto/model/glob.h"],  # a program must not read its own output
+    + model("reading/glob"),  # a program must not read its own output
     "client-cli/consume": COMMAND
     + ["client-cli/subscriptions/", "client-cli/bucket/bucket.h"]
-    + ["proto/model/glob.h"]  # numbers need a pattern that is one name
+    + model("reading/glob")  # numbers need a pattern that is one name
     + ["client-cli/follow/freshness.h"]  # an export must be current
-    + ["proto/model/number_page.h"]  # --backwards pages as the node's front ends do
-    + ["proto/model/event_id.h"]  # --until stops before the next id
-    + ["client-cli/archive/", "proto/model/attribute_match.h", "proto/model/ttl.h"]  # replay
-    + ["proto/model/resume_cursor.h"]  # a cursor file keeps its two parts apart
-    + ["proto/model/numbered.h", "proto/model/version_vector.h"],  # the cursor of a barrier
+    + model("numbered/number_page")  # --backwards pages as the node's front ends do
+    + model("events/event_id")  # --until stops before the next id
+    + ["client-cli/archive/"]
+    + model("reading/attribute_match", "removal/ttl")  # replay
+    + model("reading/resume_cursor")  # a cursor file keeps its two parts apart
+    + model("numbered/numbered", "events/version_vector"),  # the cursor of a barrier
     "client-cli/import": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/archive/archive.h"]
     + ["client-cli/backup/backup_writer.h", "client-cli/backup/restore.h"]  # --data-dir
-    + ["proto/model/chunk.h", "proto/model/version_vector.h", "proto/model/resume_cursor.h"]
-    + ["proto/model/import_record.h"]
-    + ["proto/model/glob.h"],  # an import checks that its token may read what it stores
+    + model("events/chunk", "events/version_vector", "reading/resume_cursor")
+    + model("events/import_record")
+    + model("reading/glob"),  # an import checks that its token may read what it stores
     "examples": [],  # they use the library as it is installed: <weir.h>
     "tests": [""],
 }
@@ -427,7 +434,7 @@ def check(root):
 
 STORE = {"storage/store.h": "#pragma once\n"}
 BAD = [
-    ("a reversed arrow", {**STORE, "proto/model/event.c": '#include "storage/store.h"\n'}),
+    ("a reversed arrow", {**STORE, "proto/model/events/event.c": '#include "storage/store.h"\n'}),
     ("an include not from the root", {**STORE, "storage/store.c": '#include "store.h"\n'}),
     ("rocksdb outside its wrapper", {"storage/store.c": "#include <rocksdb/c.h>\n"}),
     ("libev outside net", {"server/session/service.c": "#include <ev.h>\n"}),
@@ -454,8 +461,8 @@ BAD = [
     (
         "the command line with the model",
         {
-            "proto/model/reply.h": "\n",
-            "client-cli/admin/ping.c": '#include "proto/model/reply.h"\n',
+            "proto/model/requests/reply.h": "\n",
+            "client-cli/admin/ping.c": '#include "proto/model/requests/reply.h"\n',
         },
     ),
     (

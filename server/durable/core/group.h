@@ -8,10 +8,10 @@
 
 #include "proto/base/instant.h"
 #include "proto/base/limits.h"
-#include "proto/model/farewell.h"
-#include "proto/model/numbered.h"
-#include "proto/model/position.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/subscriptions/farewell.h"
+#include "proto/model/subscriptions/position.h"
+#include "proto/model/subscriptions/subscription_event.h"
 
 struct group;
 

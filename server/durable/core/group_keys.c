@@ -5,7 +5,7 @@
 
 #include "proto/base/hash.h"
 #include "proto/base/planted.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/durable/core/group_state.h"
 
 void lane_init(struct lane *lane)

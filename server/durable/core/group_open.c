@@ -8,7 +8,7 @@
 // segment. Above it, done segments are kept until the cursor has come; those that touch become one.
 
 #include "proto/base/planted.h"
-#include "proto/model/checkpoint_tail.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
 #include "server/durable/core/group_state.h"
 
 #include <stdlib.h>

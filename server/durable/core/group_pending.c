@@ -1,7 +1,7 @@
 // A group of numbered events keeps its open segments in a second tree, by time and number. The
 // events of such a segment share their time and have consecutive numbers, so one node finds each.
 
-#include "proto/model/pending.h"
+#include "proto/model/subscriptions/pending.h"
 #include "server/durable/core/group_state.h"
 
 static struct segment *numbered_of(struct tree_node *by_number)

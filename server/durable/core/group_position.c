@@ -2,7 +2,7 @@
 // position costs as much as what is not done, however much is.
 
 #include "proto/base/planted.h"
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
 #include "server/durable/core/group_state.h"
 
 // In the simulator's bug what was handed out counts, too.

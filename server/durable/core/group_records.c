@@ -8,7 +8,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/checkpoint_tail.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
 #include "server/durable/core/group_state.h"
 
 enum {

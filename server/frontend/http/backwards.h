@@ -1,8 +1,8 @@
 // A read of a namespace's numbered events from the newest to the oldest.
 #pragma once
 
-#include "proto/model/block.h"
-#include "proto/model/page_walk.h"
+#include "proto/model/events/block.h"
+#include "proto/model/numbered/page_walk.h"
 
 struct http;
 

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/model/page_walk.h"
+#include "proto/model/numbered/page_walk.h"
 #include "server/frontend/http/answer.h"
 
 enum { STEPS_MAX = 64 }; // each reads a part, which may have a mebibyte

@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/event_json.h"
 #include "proto/text/final.h"
 #include "proto/text/json_scan.h"

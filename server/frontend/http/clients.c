@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "proto/model/client_row.h"
+#include "proto/model/access/client_row.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"

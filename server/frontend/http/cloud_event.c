@@ -7,7 +7,7 @@
 #include <ctype.h>
 
 #include "proto/base/base64.h"
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "proto/text/json_scan.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/target.h"

@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/base/limits.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 
 #define CLOUD_EVENT_PREFIX "ce-"
 

@@ -1,6 +1,6 @@
 #include "server/frontend/http/cluster_header.h"
 
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
 #include "server/frontend/http/answer.h"
 
 static bool is_restored_from(const struct reply_hello *node, const struct uuid *cluster)

@@ -1,8 +1,8 @@
 #include "server/frontend/http/cursor.h"
 
-#include "proto/model/accounted.h"
-#include "proto/model/resume_cursor.h"
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
+#include "proto/model/reading/resume_cursor.h"
+#include "proto/model/removal/accounted.h"
 #include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/session/readiness.h"

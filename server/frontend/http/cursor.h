@@ -1,7 +1,7 @@
 // Cursors in HTTP requests and answers. proto/text/opaque_cursor.h describes their text.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 #include "proto/text/json_writer.h"
 #include "proto/text/opaque_cursor.h"
 #include "server/frontend/http/http.h"

@@ -1,7 +1,7 @@
 // The data of one event as an answer, for routes other than GET /event/ID.
 #pragma once
 
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "server/frontend/http/http.h"
 
 // Ends the request's route, and answers as ?raw does, but with this status. `event` is the first of

@@ -4,7 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/follower_names.h"
+#include "proto/model/subscriptions/follower_names.h"
 #include "proto/text/follower_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/next_request.h"

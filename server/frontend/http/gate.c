@@ -4,8 +4,8 @@
 #include <strings.h>
 
 #include "proto/base/base64.h"
-#include "proto/model/derived_token.h"
-#include "proto/model/token.h"
+#include "proto/model/access/derived_token.h"
+#include "proto/model/access/token.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cluster_header.h"
 #include "server/frontend/http/parameter.h"

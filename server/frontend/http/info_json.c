@@ -4,8 +4,8 @@
 
 #include <inttypes.h>
 
-#include "proto/model/alarm.h"
-#include "proto/model/namespace.h"
+#include "proto/model/cluster/alarm.h"
+#include "proto/model/events/namespace.h"
 #include "proto/text/calendar.h"
 #include "proto/text/status_json.h"
 #include "server/frontend/http/cursor.h"

@@ -2,7 +2,7 @@
 // puts one object; ERR_INVALID: a row cannot be read.
 #pragma once
 
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "server/frontend/http/answer.h"
 
 // Without its end: more keys may follow.

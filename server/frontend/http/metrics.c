@@ -9,8 +9,8 @@
 #include <stdlib.h>
 
 #include "proto/base/utf8.h"
-#include "proto/model/alarm.h"
-#include "proto/model/cluster_row.h"
+#include "proto/model/cluster/alarm.h"
+#include "proto/model/cluster/cluster_row.h"
 #include "proto/text/status_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/routes.h"

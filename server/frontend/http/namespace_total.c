@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "proto/text/calendar.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/next_request.h"

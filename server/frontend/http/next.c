@@ -3,7 +3,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "proto/text/event_text.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cursor.h"

@@ -1,8 +1,8 @@
 #include "server/frontend/http/notes.h"
 
-#include "proto/model/event.h"
-#include "proto/model/reply.h"
-#include "proto/model/transaction.h"
+#include "proto/model/events/event.h"
+#include "proto/model/numbered/transaction.h"
+#include "proto/model/requests/reply.h"
 #include "server/frontend/http/answer.h"
 
 unsigned http_notes_of_name(struct bytes name)

@@ -3,7 +3,7 @@
 
 #include <inttypes.h>
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "proto/text/calendar.h"
 #include "proto/text/transaction_json.h"
 #include "server/frontend/http/answer.h"

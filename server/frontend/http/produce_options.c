@@ -6,8 +6,8 @@
 #include <ctype.h>
 #include <strings.h>
 
-#include "proto/model/namespace.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/parse.h"
 #include "proto/text/timer_time.h"
 #include "server/frontend/http/answer.h"

@@ -2,7 +2,7 @@
 // attributes that its events get.
 #pragma once
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/frontend/http/http.h"
 
 enum body_format {

@@ -7,7 +7,7 @@
 
 #include <assert.h>
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 
 void http_raw_init(struct http_raw *raw, struct bytes blob)
 {

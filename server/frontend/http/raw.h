@@ -2,8 +2,8 @@
 // that the parts are whole.
 #pragma once
 
-#include "proto/model/event.h"
-#include "proto/model/event_id.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/event_id.h"
 #include "proto/text/blob_part.h"
 
 struct http_raw {

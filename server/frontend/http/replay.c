@@ -6,10 +6,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/parked_event.h"
-#include "proto/model/slice.h"
-#include "proto/model/subscription_row.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/removal/ttl.h"
+#include "proto/model/subscriptions/parked_event.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/next_request.h"
 #include "server/frontend/http/parameter.h"

@@ -10,8 +10,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/filter.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/reading/filter.h"
 #include "proto/text/replies.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/event.h"

@@ -9,8 +9,8 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
-#include "proto/model/kept_notice.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/removal/kept_notice.h"
 #include "proto/text/event_text.h"
 #include "proto/text/final.h"
 #include "proto/text/subscription_json.h"

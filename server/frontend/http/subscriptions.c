@@ -5,7 +5,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/skipped_jobs.h"
+#include "proto/model/subscriptions/skipped_jobs.h"
 #include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/cursor.h"

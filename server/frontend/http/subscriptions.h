@@ -1,7 +1,7 @@
 // Shared by the routes under /subscriptions/.
 #pragma once
 
-#include "proto/model/subscription_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/frontend/http/http.h"
 
 #define TEXT_COORDINATOR_MALFORMED "the coordinator's answer is malformed: this is a bug in weir"

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/step.h"
-#include "proto/model/timer.h"
+#include "proto/model/numbered/step.h"
+#include "proto/model/numbered/timer.h"
 #include "proto/text/event_text.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"

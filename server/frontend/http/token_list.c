@@ -3,8 +3,8 @@
 
 #include <stdlib.h>
 
-#include "proto/model/access_event.h"
-#include "proto/model/rights_text.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/access/rights_text.h"
 #include "proto/text/calendar.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"

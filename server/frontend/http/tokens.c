@@ -2,9 +2,9 @@
 // body, an empty list or null counts as absent, so one route could not tell "none" from "as
 // before".
 
-#include "proto/model/access_event.h"
-#include "proto/model/rights_text.h"
-#include "proto/model/token.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/access/rights_text.h"
+#include "proto/model/access/token.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"

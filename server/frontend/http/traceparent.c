@@ -4,7 +4,7 @@
 
 #include "server/frontend/http/traceparent.h"
 
-#include "proto/model/timer.h"
+#include "proto/model/numbered/timer.h"
 #include "server/frontend/http/settings.h"
 
 #define TRACEPARENT "traceparent"

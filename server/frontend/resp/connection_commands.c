@@ -1,6 +1,6 @@
 // Commands about the connection itself: its protocol version, token and name.
 
-#include "proto/model/token.h"
+#include "proto/model/access/token.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/handlers.h"
 #include "server/session/access/token_log.h"

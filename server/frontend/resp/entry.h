@@ -1,8 +1,8 @@
 // A stream entry is a numbered event as Redis clients see it: an id, and a list of fields.
 #pragma once
 
-#include "proto/model/numbered.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/numbered/numbered.h"
 #include "server/frontend/resp/reply.h"
 
 struct session_item;

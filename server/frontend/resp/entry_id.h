@@ -2,7 +2,7 @@
 // not exist, so compare them as pairs (event_number_compare), never by their numbers alone.
 #pragma once
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "server/frontend/resp/resp.h"
 
 #define ENTRY_ID_MAX ((struct event_number){.number = UINT64_MAX, .time_ms = UINT64_MAX})

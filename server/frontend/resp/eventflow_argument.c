@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <jansson.h>
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "proto/text/json_members.h"
 #include "server/frontend/resp/argument.h"
 

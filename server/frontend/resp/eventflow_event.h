@@ -1,8 +1,8 @@
 // The events of EventflowDB: how weir stores them, and their JSON (docs/protocol.md).
 #pragma once
 
-#include "proto/model/numbered.h"
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
+#include "proto/model/numbered/numbered.h"
 #include "server/frontend/resp/ulid.h"
 
 #define EVENTFLOW_PREFIX "/eventflow/"

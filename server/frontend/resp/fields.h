@@ -2,7 +2,7 @@
 // order, in which names may repeat. A value is a string, or {"base64":"..."} if it is binary.
 #pragma once
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/frontend/resp/reply.h"
 
 #define FIELDS_CONTENT_TYPE "application/vnd.weir.fields+json"

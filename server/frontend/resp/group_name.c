@@ -2,7 +2,7 @@
 
 #include "server/frontend/resp/group_name.h"
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 
 static const char HEX_DIGITS[16] = {'0', '1', '2', '3', '4', '5', '6', '7',
                                     '8', '9', 'A', 'B', 'C', 'D', 'E', 'F'};

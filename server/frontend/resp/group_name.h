@@ -2,7 +2,7 @@
 // subscription's name could not hold their bytes.
 #pragma once
 
-#include "proto/model/subscription_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 
 struct group_name {
     uint8_t text[SUBSCRIPTION_NAME_BYTES_MAX];

@@ -5,7 +5,7 @@
 
 #include <assert.h>
 
-#include "proto/model/subscription_row.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/key_state.h"
 #include "server/session/access/access.h"

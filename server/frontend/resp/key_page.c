@@ -8,7 +8,7 @@
 
 #include <fnmatch.h>
 
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "server/frontend/resp/entry_id.h"
 #include "server/frontend/resp/key_state.h"
 #include "server/frontend/resp/scan_cursors.h"

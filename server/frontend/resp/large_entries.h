@@ -6,7 +6,7 @@
 #include <pthread.h>
 
 #include "proto/base/bytes.h"
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 enum {
     LARGE_ENTRY_BYTES_MIN = 16 * 1024, // of the event's data

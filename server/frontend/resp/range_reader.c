@@ -1,6 +1,6 @@
 #include "server/frontend/resp/range_reader.h"
 
-#include "proto/model/number_page.h"
+#include "proto/model/numbered/number_page.h"
 #include "server/frontend/resp/entry.h"
 #include "server/frontend/resp/key_state.h"
 

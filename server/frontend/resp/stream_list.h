@@ -1,7 +1,7 @@
 // Lists the numbered namespaces that match a pattern and that the client may read, page by page.
 #pragma once
 
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "server/frontend/resp/resp.h"
 
 // Zero-initialised, it begins with the first name.

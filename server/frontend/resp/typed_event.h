@@ -1,7 +1,7 @@
 // MeiliES and EventflowDB give every event a type, which weir keeps in an attribute.
 #pragma once
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 
 #define ATTRIBUTE_TYPE "type"
 

@@ -2,7 +2,7 @@
 // are a time. weir puts the event's id into the other 80.
 #pragma once
 
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 enum { ULID_TEXT_LENGTH = 26 };
 

@@ -3,7 +3,7 @@
 #include <assert.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "server/frontend/resp/key_state.h"
 
 void write_batch_deinit(struct write_batch *batch)

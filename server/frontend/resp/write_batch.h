@@ -2,7 +2,7 @@
 // atomically.
 #pragma once
 
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
 #include "server/frontend/resp/resp.h"
 
 // A zeroed batch is empty.

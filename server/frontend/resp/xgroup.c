@@ -4,7 +4,7 @@
 // Every worker sends CREATE when it starts, so an existing group is reported even if no majority
 // can be reached.
 
-#include "proto/model/namespace.h"
+#include "proto/model/events/namespace.h"
 #include "server/frontend/resp/acts.h"
 #include "server/frontend/resp/argument.h"
 #include "server/frontend/resp/entry_id.h"

@@ -8,12 +8,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/import_record.h"
-#include "proto/model/misdating.h"
-#include "proto/model/namespace.h"
-#include "proto/model/request_type.h"
-#include "proto/model/rights_text.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/access/rights_text.h"
+#include "proto/model/events/import_record.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/removal/misdating.h"
+#include "proto/model/requests/request_type.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "proto/text/calendar.h"
 #include "server/session/access/derived_access.h"
 #include "server/session/access/token_limit.h"

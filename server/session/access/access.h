@@ -3,10 +3,10 @@
 // first loop publishes another one, and each loop looks up its sessions' tokens anew.
 #pragma once
 
-#include "proto/model/access_fold.h"
-#include "proto/model/event.h"
-#include "proto/model/request.h"
-#include "proto/model/rights.h"
+#include "proto/model/access/access_fold.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/events/event.h"
+#include "proto/model/requests/request.h"
 
 struct access_token;
 struct node;

@@ -3,8 +3,8 @@
 #include "server/session/access/audit.h"
 
 #include "proto/base/bookmark_name.h"
-#include "proto/model/follower.h"
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
+#include "proto/model/subscriptions/follower.h"
 #include "server/session/access/audit_acts.h"
 #include "server/session/call.h"
 #include "server/session/node.h"

@@ -4,8 +4,8 @@
 
 #include <assert.h>
 
-#include "proto/model/access_event.h"
-#include "proto/model/rights_text.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/access/rights_text.h"
 #include "proto/text/calendar.h"
 
 // --- Names -------------------------------------------------------------------------------------

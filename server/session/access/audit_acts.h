@@ -1,8 +1,8 @@
 // Which requests are administrative acts, and how the audit log describes them.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "server/session/access/audit_line.h"
 
 // Returns the name of the request's act, or NULL if it is not an act.

@@ -8,7 +8,7 @@
 #include <stdio.h>
 
 #include "proto/base/utf8.h"
-#include "proto/model/derived_token.h"
+#include "proto/model/access/derived_token.h"
 
 #define TOKEN_PREFIX "weir_"
 

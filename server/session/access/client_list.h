@@ -1,8 +1,8 @@
 // Lists the tokens that use this node most, for `weir clients` and the metrics.
 #pragma once
 
-#include "proto/model/client_row.h"
-#include "proto/model/request.h"
+#include "proto/model/access/client_row.h"
+#include "proto/model/requests/request.h"
 
 struct service;
 struct session;

@@ -1,8 +1,8 @@
-// A session's derived token (proto/model/derived_token.h), and whether it is valid now. It belongs
-// to the session's loop.
+// A session's derived token (proto/model/access/derived_token.h), and whether it is valid now. It
+// belongs to the session's loop.
 #pragma once
 
-#include "proto/model/derived_token.h"
+#include "proto/model/access/derived_token.h"
 #include "server/session/timer.h"
 
 struct denial;

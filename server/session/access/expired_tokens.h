@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/hmac.h"
-#include "proto/model/access_event.h"
+#include "proto/model/access/access_event.h"
 
 enum { EXPIRED_TOKENS_MAX = 256 };
 

@@ -1,7 +1,7 @@
 // The tokens that expire next, for the metrics.
 #pragma once
 
-#include "proto/model/access_event.h"
+#include "proto/model/access/access_event.h"
 
 struct service;
 

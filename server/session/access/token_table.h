@@ -2,9 +2,9 @@
 // most of its memory with the table that it was made from.
 #pragma once
 
-#include "proto/model/access_fold.h"
-#include "proto/model/derived_token.h"
-#include "proto/model/rights.h"
+#include "proto/model/access/access_fold.h"
+#include "proto/model/access/derived_token.h"
+#include "proto/model/access/rights.h"
 #include "server/session/access/expired_tokens.h"
 
 struct token_usage;

@@ -4,7 +4,7 @@
 
 #include <stdatomic.h>
 
-#include "proto/model/client_row.h"
+#include "proto/model/access/client_row.h"
 
 // The counts of one token in one loop. Only that loop writes them.
 struct token_traffic {

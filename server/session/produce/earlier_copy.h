@@ -2,8 +2,8 @@
 // an earlier attempt, or under its local key. The commit looks for this node's own attempts.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 
 struct produce_draft;
 struct queued_produce;

@@ -4,8 +4,8 @@
 
 #include <assert.h>
 
-#include "proto/model/import_record.h"
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/events/import_record.h"
 #include "server/session/access/access.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"

@@ -1,4 +1,5 @@
-// Turns a client's produce of an import record (proto/model/import_record.h) into a system event.
+// Turns a client's produce of an import record (proto/model/events/import_record.h) into a system
+// event.
 #pragma once
 
 #include "server/session/produce/produce_check.h"

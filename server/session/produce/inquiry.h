@@ -5,7 +5,7 @@
 
 #include <stdatomic.h>
 
-#include "proto/model/produce_tag.h"
+#include "proto/model/requests/produce_tag.h"
 #include "server/session/letter.h"
 
 struct inquiry;

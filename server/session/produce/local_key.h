@@ -3,7 +3,7 @@
 
 #include <pthread.h>
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/row_lookup.h"
 
 struct read;

@@ -9,8 +9,8 @@
 #include <sys/param.h>
 
 #include "proto/base/code_probe.h"
-#include "proto/model/numbered.h"
-#include "proto/model/request.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/requests/request.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "storage/causal/relayed_events.h"

@@ -2,8 +2,8 @@
 
 #include <assert.h>
 
-#include "proto/model/event.h"
-#include "proto/model/step.h"
+#include "proto/model/events/event.h"
+#include "proto/model/numbered/step.h"
 #include "server/session/node.h"
 #include "server/session/produce/numbered_request.h"
 #include "server/session/service_state.h"

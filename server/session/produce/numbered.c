@@ -6,9 +6,9 @@
 
 #include <assert.h>
 
-#include "proto/model/format.h"
-#include "proto/model/rights.h"
-#include "proto/model/transaction.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/numbered/transaction.h"
 #include "server/session/access/audit.h"
 #include "server/session/node.h"
 #include "server/session/produce/mixed_events.h"

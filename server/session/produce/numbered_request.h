@@ -7,9 +7,9 @@
 
 #include "proto/base/instant.h"
 #include "proto/base/slab.h"
-#include "proto/model/numbered.h"
-#include "proto/model/series_event.h"
-#include "proto/model/step.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/numbered/series_event.h"
+#include "proto/model/numbered/step.h"
 #include "server/session/produce/produce_queue.h"
 
 struct node;

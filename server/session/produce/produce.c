@@ -7,7 +7,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "server/session/node.h"
 #include "server/session/produce/earlier_copy.h"
 #include "server/session/produce/import_record_check.h"

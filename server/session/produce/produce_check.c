@@ -5,11 +5,11 @@
 
 #include <assert.h>
 
-#include "proto/model/event.h"
-#include "proto/model/namespace.h"
-#include "proto/model/rights.h"
-#include "proto/model/step.h"
-#include "proto/model/ttl.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/numbered/step.h"
+#include "proto/model/removal/ttl.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "storage/numbered_names.h"

@@ -2,8 +2,8 @@
 // leader validates forwarded events again.
 #pragma once
 
-#include "proto/model/numbered.h"
-#include "proto/model/reply.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/requests/reply.h"
 
 struct rights;
 struct service;

@@ -3,8 +3,8 @@
 
 #include "proto/base/instant.h"
 #include "proto/base/list.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 
 struct append;
 struct produce_draft;

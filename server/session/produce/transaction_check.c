@@ -5,11 +5,11 @@
 
 #include <assert.h>
 
-#include "proto/model/error_text.h"
-#include "proto/model/namespace.h"
-#include "proto/model/rights.h"
-#include "proto/model/timer.h"
-#include "proto/model/transaction.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/numbered/transaction.h"
+#include "proto/model/requests/error_text.h"
 #include "server/session/service.h"
 
 struct parts_check {

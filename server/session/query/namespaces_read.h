@@ -1,7 +1,7 @@
 // Turns a request for namespaces into a read of the store.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 
 struct filter;
 struct read;

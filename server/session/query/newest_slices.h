@@ -1,7 +1,7 @@
 // Gathers the blocks of a read, and keeps the newest slices that fit into a byte limit.
 #pragma once
 
-#include "proto/model/block.h"
+#include "proto/model/events/block.h"
 
 // Zero-initialised is empty.
 struct newest_slices {

@@ -8,7 +8,7 @@
 
 #include <assert.h>
 
-#include "proto/model/page_walk.h"
+#include "proto/model/numbered/page_walk.h"
 #include "server/session/service_state.h"
 
 // A window is read without the index if its ids span at most so many counters for each number.

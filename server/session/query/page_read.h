@@ -2,7 +2,7 @@
 // reads of the store that it prepares.
 #pragma once
 
-#include "proto/model/number_page.h"
+#include "proto/model/numbered/number_page.h"
 #include "server/session/query/newest_slices.h"
 #include "server/session/query/number_lookup.h"
 

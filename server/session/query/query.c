@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "server/session/access/access.h"
 #include "server/session/node.h"
 #include "server/session/query/query_arguments.h"

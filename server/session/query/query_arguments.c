@@ -1,7 +1,7 @@
 #include "server/session/query/query_arguments.h"
 
 #include "proto/base/limits.h"
-#include "proto/model/timer.h"
+#include "proto/model/numbered/timer.h"
 
 const char *query_check_arguments(const struct request *request, enum wire_error *code_out)
 {

@@ -1,7 +1,7 @@
 // The state of a query, which query.c runs, and the types of queries in query_types.c.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "server/session/query/last_read.h"
 #include "server/session/query/page_read.h"
 #include "server/session/query/read_age.h"

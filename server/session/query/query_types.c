@@ -4,9 +4,9 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/model/chunk.h"
-#include "proto/model/request_type.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/requests/request_type.h"
 #include "server/session/access/access.h"
 #include "server/session/node.h"
 #include "server/session/query/namespaces_read.h"

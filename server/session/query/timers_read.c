@@ -6,7 +6,7 @@
 
 #include <inttypes.h>
 
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "server/session/access/access.h"
 #include "server/session/session.h"
 #include "storage/store.h"

@@ -1,7 +1,7 @@
 // Answers a TIMERS request from reads of the calendar. query.c runs the reads.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "storage/timers_query.h"
 
 struct filter;

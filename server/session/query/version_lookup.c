@@ -1,6 +1,6 @@
 #include "server/session/query/version_lookup.h"
 
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "server/session/session.h"
 #include "storage/store.h"
 

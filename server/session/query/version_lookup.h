@@ -1,8 +1,8 @@
 // Answers a VERSION request from one read of the index's rows. query.c runs the read.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "storage/row_lookup.h"
 
 struct read;

@@ -6,7 +6,7 @@
 
 #include "proto/base/planted.h"
 #include "proto/base/utf8.h"
-#include "proto/model/gone_doubt.h"
+#include "proto/model/removal/gone_doubt.h"
 #include "server/session/access/access.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"

@@ -2,8 +2,8 @@
 // does. The next request then needs no new subscription, and knows that the stream has not grown.
 #pragma once
 
-#include "proto/model/numbered.h"
-#include "proto/model/request.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/requests/request.h"
 
 struct session;
 

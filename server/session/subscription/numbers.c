@@ -19,7 +19,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/page_walk.h"
+#include "proto/model/numbered/page_walk.h"
 #include "server/session/query/page_read.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"

@@ -1,8 +1,8 @@
 // Decides by their numbers whether a subscription with a lowest number has really lost events.
 #pragma once
 
-#include "proto/model/accounted.h"
-#include "proto/model/number_range.h"
+#include "proto/model/numbered/number_range.h"
+#include "proto/model/removal/accounted.h"
 #include "storage/store.h"
 
 struct number_check;

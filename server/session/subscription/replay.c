@@ -11,7 +11,7 @@
 #include <assert.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "server/session/node.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"

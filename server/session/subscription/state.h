@@ -1,10 +1,10 @@
 // The parts of a subscription.
 #pragma once
 
-#include "proto/model/kept_notice.h"
-#include "proto/model/numbered.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/removal/kept_notice.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "server/delivery/feed.h"
 #include "server/delivery/read_places.h"
 #include "server/session/query/number_lookup.h"

@@ -13,8 +13,8 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
-#include "proto/model/slice.h"
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
+#include "proto/model/events/slice.h"
 #include "server/session/access/access.h"
 #include "server/session/node.h"
 #include "server/session/readiness.h"

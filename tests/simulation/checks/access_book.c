@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/model/access_event.h"
-#include "proto/model/rights.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/access/rights.h"
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
 #include "tests/simulation/harness/machine.h"

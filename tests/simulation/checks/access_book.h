@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/base/hmac.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/simulation/checks/history.h"
 
 struct machine;

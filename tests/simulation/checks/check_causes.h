@@ -2,7 +2,7 @@
 // events that its node had shown or acknowledged to any client when it was sent, and their causes.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 struct history_event;
 struct history_produce;

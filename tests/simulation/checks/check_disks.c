@@ -1,7 +1,7 @@
 // At the end every log is read once more: all of it must be sound, and what was issued.
 #include <inttypes.h>
 
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/thin_chunk.h"
 #include "storage/disk/disk.h"
 #include "storage/keys.h"
 #include "tests/simulation/checks/branch.h"

@@ -2,7 +2,7 @@
 // the subscription has not finished them.
 #pragma once
 
-#include "proto/model/gone_notice.h"
+#include "proto/model/removal/gone_notice.h"
 #include "tests/simulation/checks/ledger.h"
 
 // Checks a notice that a consumer or worker has got. `coordinator` may be COORDINATOR_UNKNOWN. The

@@ -2,8 +2,8 @@
 // opposite: that no cursor passes a removed event in silence.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/requests/reply.h"
 
 struct stream;
 struct world;

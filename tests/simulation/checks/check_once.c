@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "proto/model/format.h"
+#include "proto/model/cluster/format.h"
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/harness/machine.h"

@@ -2,8 +2,8 @@
 // the other checkers demand that it is stored once, and that its answers name the stored id.
 #pragma once
 
-#include "proto/model/produce_tag.h"
-#include "proto/model/reply.h"
+#include "proto/model/requests/produce_tag.h"
+#include "proto/model/requests/reply.h"
 
 struct history_produce;
 struct machine;

@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-#include "proto/model/reply.h"
+#include "proto/model/requests/reply.h"
 #include "tests/simulation/harness/network.h"
 
 struct world;

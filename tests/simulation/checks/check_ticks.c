@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
 #include "server/session/node.h"

@@ -1,7 +1,7 @@
 // Ids follow time, also across a partition (docs/internals/replication.md, "Ticks").
 #pragma once
 
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 #include <stdbool.h>
 

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "proto/model/timer.h"
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/numbered/transaction.h"
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/clients/timer_client.h"
 #include "tests/simulation/harness/machine.h"

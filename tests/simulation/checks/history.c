@@ -4,8 +4,8 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/member_event.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/cluster/member_event.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "tests/simulation/checks/access_book.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/checks.h"

@@ -6,11 +6,11 @@
 #include "proto/base/hash.h"
 #include "proto/base/instant.h"
 #include "proto/base/limits.h"
-#include "proto/model/block.h"
-#include "proto/model/chunk.h"
-#include "proto/model/event_id.h"
-#include "proto/model/numbered.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/block.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/event_id.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/numbered/numbered.h"
 #include "tests/simulation/clients/producer.h"
 
 struct event;

@@ -7,9 +7,9 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/position.h"
-#include "proto/model/request.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/requests/request.h"
+#include "proto/model/subscriptions/position.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/wanted.h"
 #include "tests/simulation/harness/network.h"

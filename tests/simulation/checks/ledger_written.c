@@ -3,8 +3,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/model/checkpoint_tail.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups_state.h"
 #include "tests/simulation/checks/check_group_notices.h"

@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/model/chunk.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/thin_chunk.h"
 #include "server/session/node.h"
 #include "storage/commit/commit.h"
 #include "storage/disk/disk.h"

@@ -2,7 +2,7 @@
 // cluster by these and by one final read.
 #pragma once
 
-#include "proto/model/reply.h"
+#include "proto/model/requests/reply.h"
 #include "tests/simulation/checks/history.h"
 #include "tests/simulation/checks/scan.h"
 #include "tests/simulation/clients/parts.h"

@@ -6,8 +6,8 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/checks/stream.h"
 
 struct machine;

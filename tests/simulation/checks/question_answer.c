@@ -5,8 +5,8 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
-#include "proto/model/glob.h"
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/reading/namespace_row.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/question.h"
 #include "tests/simulation/harness/machine.h"

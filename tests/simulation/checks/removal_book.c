@@ -5,13 +5,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/model/format.h"
-#include "proto/model/glob.h"
-#include "proto/model/member_event.h"
-#include "proto/model/subscription_event.h"
-#include "proto/model/timer.h"
-#include "proto/model/trimmed.h"
-#include "proto/model/ttl.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/cluster/member_event.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/numbered/trimmed.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/removal/ttl.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "storage/commit/commit.h"
 #include "storage/removal/gone_records.h"
 #include "tests/simulation/checks/branch.h"

@@ -4,11 +4,11 @@
 // removal_book.c keeps the model. removal_causes.c checks that each removal has a cause.
 #pragma once
 
-#include "proto/model/policy.h"
-#include "proto/model/removal.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
+#include "proto/model/removal/policy.h"
+#include "proto/model/removal/removal.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/checks/history.h"
 #include "tests/simulation/harness/network.h"
 #include "tests/simulation/harness/options.h"

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/checks/history.h"
 
 enum scan_kind {

@@ -7,7 +7,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "proto/model/member_event.h"
+#include "proto/model/cluster/member_event.h"
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
 #include "tests/simulation/harness/machine.h"

@@ -2,7 +2,7 @@
 // which losses the design admits.
 #pragma once
 
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 #include "tests/simulation/checks/operations.h"
 
 struct machine;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
-#include "proto/model/gone_notice.h"
+#include "proto/model/removal/gone_notice.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/exceptions.h"
 #include "tests/simulation/clients/http_gateway.h"

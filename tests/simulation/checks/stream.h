@@ -3,7 +3,7 @@
 // In stable order the ids rise besides, and nothing lower of any strand is left out.
 #pragma once
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 #include "tests/simulation/checks/check_notices.h"
 #include "tests/simulation/checks/wanted.h"
 #include "tests/simulation/harness/world.h"

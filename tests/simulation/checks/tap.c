@@ -5,8 +5,8 @@
 #include <inttypes.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/peer_message.h"
-#include "proto/model/slice.h"
+#include "proto/model/cluster/peer_message.h"
+#include "proto/model/events/slice.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "proto/wire/peer_wire.h"

@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "proto/model/timer.h"
-#include "proto/model/ttl.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/removal/ttl.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 

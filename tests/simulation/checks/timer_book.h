@@ -5,8 +5,8 @@
 // timer_book.c judges each new record. check_timers.c judges the answers, and the log at rest.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
+#include "proto/model/requests/reply.h"
 #include "tests/simulation/checks/history.h"
 
 #define TRUSTED_GAP_MS (31LL * 24 * 3600 * 1000) // a lone node fires at once after it

@@ -1,7 +1,7 @@
 // Only messages are looked at, and a voter's record.
 #include "tests/simulation/checks/voting_watch.h"
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "proto/wire/peer_wire.h"
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"

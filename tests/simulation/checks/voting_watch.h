@@ -2,7 +2,7 @@
 // ambush when its moment has come.
 #pragma once
 
-#include "proto/model/series_event.h"
+#include "proto/model/numbered/series_event.h"
 #include "tests/simulation/harness/network.h"
 
 struct machine;

@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "proto/model/event.h"
-#include "proto/model/glob.h"
-#include "proto/model/timer.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/event.h"
+#include "proto/model/numbered/timer.h"
+#include "proto/model/reading/glob.h"
+#include "proto/model/removal/ttl.h"
 #include "tests/simulation/harness/memory.h"
 
 static const char *const PATTERNS[] = {"/orders/**", "/orders/eu/*", "/users/?", "/metrics/*",

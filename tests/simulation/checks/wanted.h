@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/checks/history.h"
 
 struct event;

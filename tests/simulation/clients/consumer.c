@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "client/core/core.h"
-#include "proto/model/accounted.h"
+#include "proto/model/removal/accounted.h"
 #include "server/session/service.h"
 #include "tests/simulation/checks/stream.h"
 #include "tests/simulation/clients/http_gateway.h"

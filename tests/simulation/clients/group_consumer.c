@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/chunk.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/slice.h"
 #include "tests/simulation/checks/check_group_notices.h"
 #include "tests/simulation/clients/plain_client.h"
 #include "tests/simulation/harness/machine.h"

@@ -4,8 +4,8 @@
 #include <assert.h>
 #include <inttypes.h>
 
-#include "proto/model/step.h"
-#include "proto/model/ttl.h"
+#include "proto/model/numbered/step.h"
+#include "proto/model/removal/ttl.h"
 #include "tests/simulation/checks/wanted.h"
 #include "tests/simulation/clients/http_exchange.h"
 #include "tests/simulation/harness/memory.h"

@@ -7,9 +7,9 @@
 
 #include <jansson.h>
 
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
-#include "proto/model/token.h"
+#include "proto/model/access/token.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "proto/text/json_writer.h"
 #include "server/frontend/http/target.h"
 #include "tests/simulation/clients/http_gateway.h"

@@ -6,8 +6,8 @@
 #include <stdio.h>
 
 #include "proto/base/base64.h"
-#include "proto/model/slice.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/removal/ttl.h"
 #include "proto/text/calendar.h"
 #include "proto/text/json.h"
 #include "server/frontend/http/cursor.h"

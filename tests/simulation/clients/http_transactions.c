@@ -2,7 +2,7 @@
 // the gateway checks that the others follow from those, and the clients' checkers judge the rest.
 #include <inttypes.h>
 
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/transaction.h"
 #include "tests/simulation/clients/http_exchange.h"
 #include "tests/simulation/harness/memory.h"
 

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
-#include "proto/model/accounted.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/removal/accounted.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/exceptions.h"
 #include "tests/simulation/checks/removal_book.h"

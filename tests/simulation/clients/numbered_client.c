@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/transaction.h"
 #include "server/session/node.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/wanted.h"

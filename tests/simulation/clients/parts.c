@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/transaction.h"
 #include "tests/simulation/harness/memory.h"
 
 enum {

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/reply.h"
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
+#include "proto/model/requests/reply.h"
 #include "tests/simulation/checks/history.h"
 
 // The names that plain parts use besides those of numbered events, a bit for each.

@@ -2,8 +2,8 @@
 // out, replies in.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/harness/world.h"
 
 struct http_gateway;

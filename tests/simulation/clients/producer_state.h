@@ -2,8 +2,8 @@
 // producer_answers.c takes the answers.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/clients/producer.h"
 #include "tests/simulation/harness/world.h"
 

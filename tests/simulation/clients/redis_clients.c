@@ -8,7 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/token.h"
+#include "proto/model/access/token.h"
 #include "tests/simulation/checks/access_book.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/wanted.h"

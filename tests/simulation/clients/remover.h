@@ -2,7 +2,7 @@
 // two faults of its own: it stalls sweeps, and sets the clock of the last machine wrong.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/harness/world.h"
 
 struct remover *remover_new(struct world *world);

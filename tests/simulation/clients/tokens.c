@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "server/cluster/cluster_state.h"
 #include "tests/simulation/checks/access_book.h"
 #include "tests/simulation/clients/plain_client.h"

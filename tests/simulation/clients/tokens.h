@@ -3,7 +3,7 @@
 #pragma once
 
 #include "proto/base/hmac.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/harness/world.h"
 
 struct token {

@@ -8,7 +8,7 @@
 
 #include <jansson.h>
 
-#include "proto/model/policy.h"
+#include "proto/model/removal/policy.h"
 #include "tests/simulation/clients/http_exchange.h"
 #include "tests/simulation/clients/redis_connection.h"
 

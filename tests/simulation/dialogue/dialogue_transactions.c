@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
 #include "tests/simulation/dialogue/dialogue.h"
 #include "tests/simulation/harness/memory.h"
 

@@ -2,7 +2,7 @@
 // lost disk, rescue a node that is a copy), again and again until they are done.
 #pragma once
 
-#include "proto/model/request.h"
+#include "proto/model/requests/request.h"
 #include "tests/simulation/harness/world.h"
 
 struct admin;

@@ -2,7 +2,7 @@
 // that moment, which faults at random times would almost never hit.
 #pragma once
 
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 
 struct ambush;
 struct operation;

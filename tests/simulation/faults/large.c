@@ -8,8 +8,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/member_event.h"
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/member_event.h"
+#include "proto/model/cluster/peer_message.h"
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/clients/producer.h"
 #include "tests/simulation/harness/disk_copy.h"

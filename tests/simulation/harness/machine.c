@@ -9,7 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 #include "server/cluster/cluster.h"
 #include "server/session/node.h"
 #include "server/turn.h"

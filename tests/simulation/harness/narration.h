@@ -2,7 +2,7 @@
 // (--trace), or the way of one event and what happens to the cluster meanwhile (a story).
 #pragma once
 
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 #include "tests/simulation/harness/world.h"
 
 static inline bool world_is_told(const struct world *world)

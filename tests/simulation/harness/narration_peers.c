@@ -2,7 +2,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "proto/wire/peer_wire.h"
 #include "tests/simulation/harness/memory.h"
 #include "tests/simulation/harness/narration.h"

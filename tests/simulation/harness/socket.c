@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
+#include "proto/model/events/chunk.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/peer_wire.h"
 #include "server/frontend/frontend.h"

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/model/uuid.h"
+#include "proto/model/cluster/uuid.h"
 #include "tests/simulation/harness/schedule.h"
 
 struct machine;

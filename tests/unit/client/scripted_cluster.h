@@ -3,8 +3,8 @@
 
 #include "client/core/core.h"
 #include "client/weir.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "tests/unit/client/scripted_node.h"
 
 struct scripted_cluster {

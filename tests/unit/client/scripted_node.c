@@ -4,8 +4,8 @@
 
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/slice.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 

@@ -2,7 +2,7 @@
 
 #include "tests/unit/client/scripted_worker.h"
 
-#include "proto/model/position.h"
+#include "proto/model/subscriptions/position.h"
 #include "tests/unit/check_main.h"
 
 void worker_take_attach(struct worker *worker)

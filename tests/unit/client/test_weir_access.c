@@ -1,8 +1,8 @@
 // Tokens: as text, in hello, and what programs ask about them.
 
-#include "proto/model/access_event.h"
-#include "proto/model/rights.h"
-#include "proto/model/token.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/access/rights.h"
+#include "proto/model/access/token.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/client/scripted_cluster.h"
 

@@ -3,7 +3,7 @@
 
 #include "client/weir_state.h"
 #include "proto/base/limits.h"
-#include "proto/model/position.h"
+#include "proto/model/subscriptions/position.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/client/scripted_worker.h"
 

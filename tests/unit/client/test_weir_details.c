@@ -1,6 +1,6 @@
 // The details of errors.
 
-#include "proto/model/error_text.h"
+#include "proto/model/requests/error_text.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/client/scripted_cluster.h"
 

@@ -2,8 +2,8 @@
 
 #include "client/weir_state.h"
 #include "proto/base/limits.h"
-#include "proto/model/step.h"
-#include "proto/model/transaction.h"
+#include "proto/model/numbered/step.h"
+#include "proto/model/numbered/transaction.h"
 #include "tests/unit/client/scripted_cluster.h"
 
 #define MS INT64_C(1000000)

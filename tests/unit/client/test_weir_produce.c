@@ -1,6 +1,6 @@
 // The public API: from events to their results.
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/unit/client/scripted_cluster.h"
 
 enum { MS = 1000000 };

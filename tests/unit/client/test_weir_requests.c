@@ -1,8 +1,8 @@
 // The public API: from questions to their results.
 
 #include "client/weir_state.h"
-#include "proto/model/cluster_row.h"
-#include "proto/model/namespace_row.h"
+#include "proto/model/cluster/cluster_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "tests/unit/client/scripted_cluster.h"
 
 static const struct weir_id id_5 = {.counter = 5, .actor = 1};

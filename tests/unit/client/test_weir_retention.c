@@ -1,6 +1,6 @@
 // Removals, policies and notices about gone events, against scripted nodes.
 
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/client/scripted_cluster.h"
 

@@ -1,8 +1,8 @@
 // Durable subscriptions listed, shown, created, reset and deleted by the public API.
 
 #include "proto/base/limits.h"
-#include "proto/model/follower.h"
-#include "proto/model/subscription_row.h"
+#include "proto/model/subscriptions/follower.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/client/scripted_cluster.h"
 

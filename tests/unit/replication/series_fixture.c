@@ -2,7 +2,7 @@
 
 #include <check.h>
 
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 
 struct series_fixture fixture;
 

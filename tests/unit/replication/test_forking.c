@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/model/cut_record.h"
-#include "proto/model/spare_record.h"
+#include "proto/model/cluster/cut_record.h"
+#include "proto/model/cluster/spare_record.h"
 #include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/running_network.h"

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/model/cut_record.h"
+#include "proto/model/cluster/cut_record.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"
 

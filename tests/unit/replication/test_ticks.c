@@ -1,6 +1,6 @@
 // Counters advance in ticks while a member is out of contact, and only then.
 
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
 #include "replication/replica_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/replication/replica_network.h"

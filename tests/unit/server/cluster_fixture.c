@@ -8,8 +8,8 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/event.h"
-#include "proto/model/removal.h"
+#include "proto/model/events/event.h"
+#include "proto/model/removal/removal.h"
 #include "proto/wire/frame.h"
 #include "server/cluster/access.h"
 #include "server/session/service_state.h"

@@ -1,7 +1,7 @@
 // Tokens that a node is told to know, as if the events of access said so.
 #pragma once
 
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "server/session/access/access.h"
 #include "tests/unit/check_main.h"
 

@@ -1,6 +1,6 @@
 #include "tests/unit/server/hand.h"
 
-#include "proto/model/subscription_row.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "proto/wire/frame.h"
 #include "server/durable/core/group.h"
 #include "tests/unit/check_main.h"

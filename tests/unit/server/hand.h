@@ -2,7 +2,7 @@
 // that node. Both note what they hear. The replica is scripted; one for all tests of a program.
 #pragma once
 
-#include "proto/model/position.h"
+#include "proto/model/subscriptions/position.h"
 #include "proto/wire/message.h"
 #include "proto/wire/peer_wire.h"
 #include "server/cluster/cluster_state.h"

@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/glob.h"
+#include "proto/model/reading/glob.h"
 #include "server/turn.h"
 
 static struct instant fixture_now(void *context)

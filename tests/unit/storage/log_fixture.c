@@ -5,8 +5,8 @@
 
 #include "proto/base/limits.h"
 #include "proto/base/list.h"
-#include "proto/model/slice.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/events/thin_chunk.h"
 #include "tests/unit/check_main.h"
 
 struct model_removal {

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/chunk.h"
-#include "proto/model/removal.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/removal/removal.h"
 #include "storage/store.h"
 #include "tests/disk/disk_memory.h"
 

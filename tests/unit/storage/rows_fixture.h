@@ -1,7 +1,7 @@
 // A store that gets the slots of a series, beside a model: a list of the requests that were stored.
 #pragma once
 
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/row_lookup.h"
 #include "tests/unit/storage/disk/disk_fixture.h"
 #include "tests/unit/storage/log_fixture.h"

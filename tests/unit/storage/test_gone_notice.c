@@ -1,8 +1,8 @@
 // A read reports the removals and lost ranges that it would pass, before it passes them.
 
-#include "proto/model/gone_notice.h"
-#include "proto/model/member_event.h"
-#include "proto/model/trimmed.h"
+#include "proto/model/cluster/member_event.h"
+#include "proto/model/numbered/trimmed.h"
+#include "proto/model/removal/gone_notice.h"
 #include "storage/removal/gone_names.h"
 #include "storage/removal/gone_records.h"
 #include "storage/store_state.h"

@@ -1,7 +1,7 @@
 // A second index replaces the first when half of it is stale, without any read noticing; until
 // then, pages of namespaces leave out empty names and correct or mark counts that are too high.
 
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"

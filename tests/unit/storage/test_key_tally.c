@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/key_tally.h"
 #include "storage/removal/gone.h"
 #include "tests/unit/check_main.h"

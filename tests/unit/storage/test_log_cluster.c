@@ -1,7 +1,7 @@
 // What a cluster asks of the log: records, promises, a later actor, forks, counters from nowhere,
 // strands for peers, and where stable readers go on.
 #include "proto/base/limits.h"
-#include "proto/model/cut_record.h"
+#include "proto/model/cluster/cut_record.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
 #include "tests/unit/storage/old_chunk.h"

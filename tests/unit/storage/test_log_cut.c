@@ -1,6 +1,6 @@
 // Cutting the end off a strand at the next start.
-#include "proto/model/cut_record.h"
-#include "proto/model/series_event.h"
+#include "proto/model/cluster/cut_record.h"
+#include "proto/model/numbered/series_event.h"
 #include "storage/keys.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"

@@ -1,7 +1,7 @@
 // Chunks that rot: they are never taken for absent, the rest goes on, and when they are repaired
 // everything is as it was.
 #include "proto/base/limits.h"
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer.h"
 #include "storage/keys.h"

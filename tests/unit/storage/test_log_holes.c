@@ -1,9 +1,9 @@
 // Thin chunks and empty ranges on their way from one log to another, and in repairs.
 #include "proto/base/limits.h"
-#include "proto/model/gone_notice.h"
-#include "proto/model/rescue_record.h"
-#include "proto/model/spare_record.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/cluster/rescue_record.h"
+#include "proto/model/cluster/spare_record.h"
+#include "proto/model/events/thin_chunk.h"
+#include "proto/model/removal/gone_notice.h"
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"

@@ -1,8 +1,8 @@
 // Every kind of read against a model, over random logs of several actors with overlapping counters.
 
 #include "proto/base/limits.h"
-#include "proto/model/namespace.h"
-#include "proto/model/namespace_row.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/reading/namespace_row.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"

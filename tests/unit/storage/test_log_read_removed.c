@@ -2,9 +2,9 @@
 // removed.
 
 #include "proto/base/limits.h"
-#include "proto/model/namespace.h"
-#include "proto/model/numbered.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/events/thin_chunk.h"
+#include "proto/model/numbered/numbered.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/removal/gone.h"
 #include "storage/row_lookup.h"

@@ -3,7 +3,7 @@
 #include <limits.h>
 #include <stdio.h>
 
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/read/steps.h"

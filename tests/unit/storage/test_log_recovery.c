@@ -1,7 +1,7 @@
 // Crashes, faults and damage: what was acknowledged is there afterwards, no id is issued twice,
 // and what is missing is said.
 #include "proto/base/limits.h"
-#include "proto/model/series_event.h"
+#include "proto/model/numbered/series_event.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/keys.h"
 #include "storage/store_state.h"

@@ -1,7 +1,7 @@
 // The commit stores one attempt of each tagged produce, or says that it cannot know.
 
-#include "proto/model/cut_record.h"
-#include "proto/model/event.h"
+#include "proto/model/cluster/cut_record.h"
+#include "proto/model/events/event.h"
 #include "storage/commit/lane_table.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"

@@ -2,12 +2,12 @@
 
 #include <stdio.h>
 
-#include "proto/model/format.h"
-#include "proto/model/namespace_row.h"
-#include "proto/model/numbered.h"
-#include "proto/model/subscription_event.h"
-#include "proto/model/tick.h"
-#include "proto/model/trimmed.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/cluster/tick.h"
+#include "proto/model/numbered/numbered.h"
+#include "proto/model/numbered/trimmed.h"
+#include "proto/model/reading/namespace_row.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/key_tally.h"
 #include "storage/read/source.h"

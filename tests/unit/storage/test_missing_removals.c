@@ -1,5 +1,5 @@
 // Readers do not pass holes silently if their removals are lost, or have not arrived.
-#include "proto/model/gone_notice.h"
+#include "proto/model/removal/gone_notice.h"
 #include "storage/removal/gone.h"
 #include "tests/unit/storage/log_pair.h"
 

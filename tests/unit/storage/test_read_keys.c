@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "storage/index/index.h"
 #include "storage/indexer/indexer.h"
 #include "storage/key_tally.h"

@@ -2,7 +2,7 @@
 #include <stdio.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer.h"
 #include "storage/keys.h"

@@ -3,10 +3,10 @@
 #include <glob.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/cut_record.h"
-#include "proto/model/spare_record.h"
-#include "proto/model/subscription_event.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/cluster/cut_record.h"
+#include "proto/model/cluster/spare_record.h"
+#include "proto/model/events/thin_chunk.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "storage/row_lookup.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"

@@ -2,7 +2,7 @@
 // the keeper, and give it the time.
 
 #include "proto/base/limits.h"
-#include "proto/model/gone_notice.h"
+#include "proto/model/removal/gone_notice.h"
 #include "storage/removal/due_list.h"
 #include "storage/removal/expired.h"
 #include "storage/store_state.h"

@@ -1,7 +1,7 @@
 // Writes the records of timers into a store, beside a model, and runs the sweep.
 #pragma once
 
-#include "proto/model/timer.h"
+#include "proto/model/numbered/timer.h"
 #include "tests/unit/storage/rows_fixture.h"
 
 #define MINUTE_MS ((uint64_t)60 * 1000)

@@ -1,4 +1,4 @@
-// Namespace patterns, with the rules of proto/model/glob.h.
+// Namespace patterns, with the rules of proto/model/reading/glob.h.
 
 /**
  * Returns the pattern that matches exactly this name.

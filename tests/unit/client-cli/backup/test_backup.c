@@ -8,7 +8,7 @@
 
 #include "client-cli/backup/backup_walk.h"
 #include "client-cli/backup/backup_writer.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/unit/check_main.h"
 
 enum { PRODUCES = 6 };

@@ -4,9 +4,9 @@
 
 #include <stdio.h>
 
-#include "proto/model/format.h"
-#include "proto/model/numbered.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/cluster/format.h"
+#include "proto/model/events/thin_chunk.h"
+#include "proto/model/numbered/numbered.h"
 #include "tests/unit/check_main.h"
 
 #define SOME_UUID "01234567-89ab-4def-8123-456789abcdef"

@@ -2,7 +2,7 @@
 
 #include "client-cli/common/print_event.h"
 #include "client-cli/common/views.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/unit/check_main.h"
 
 static void expect_printed(enum format format, bool is_terminal, struct bytes data,

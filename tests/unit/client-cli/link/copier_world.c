@@ -6,7 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 
 void world_require(const struct world *world, bool condition, const char *what)
 {

@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/client-cli/link/copier_world.h"
 

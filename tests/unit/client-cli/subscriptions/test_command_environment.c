@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "client-cli/subscriptions/command_environment.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/unit/check_main.h"
 
 static char *const inherited[] = {

@@ -15,7 +15,7 @@
 #include "client/core/core.h"
 #include "client/weir.h"
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "tests/unit/check_main.h"

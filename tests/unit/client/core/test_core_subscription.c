@@ -1,8 +1,8 @@
 // Subscriptions in the core: events from chunks and slices, the cursor, credit, the end.
 
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/slice.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "tests/unit/client/scripted_node.h"

@@ -4,7 +4,7 @@
 
 #include "client/core/core.h"
 #include "client/weir.h"
-#include "proto/model/subscription_row.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "proto/wire/message.h"
 #include "tests/unit/client/failing/failing_allocations.h"
 #include "tests/unit/client/scripted_node.h"

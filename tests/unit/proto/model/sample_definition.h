@@ -4,7 +4,7 @@
 #include <check.h>
 
 #include "proto/base/random.h"
-#include "proto/model/subscription_definition.h"
+#include "proto/model/subscriptions/subscription_definition.h"
 
 static inline struct bytes sample_text(struct random *random, size_t length_min)
 {

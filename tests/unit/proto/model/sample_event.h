@@ -2,7 +2,7 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/unit/sample_bytes.h"
 
 static inline void append_event(struct buffer *out, const char *name, const char *data)

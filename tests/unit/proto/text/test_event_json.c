@@ -2,7 +2,7 @@
 // no event are refused with a reason.
 
 #include "proto/base/random.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "proto/text/event_json.h"
 #include "proto/text/event_text.h"
 #include "tests/unit/check_main.h"

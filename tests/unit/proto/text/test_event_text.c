@@ -1,7 +1,7 @@
 // Events as lines of JSON: their form, and that pieces of any length make the same line.
 
 #include "proto/base/random.h"
-#include "proto/model/numbered.h"
+#include "proto/model/numbered/numbered.h"
 #include "proto/text/event_text.h"
 #include "tests/unit/check_main.h"
 

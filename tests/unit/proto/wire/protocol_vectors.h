@@ -1,8 +1,8 @@
 // What docs/protocol.md says that each of its frames means.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 
 struct expected_request {
     const char *name;

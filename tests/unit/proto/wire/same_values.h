@@ -4,7 +4,7 @@
 #include <check.h>
 
 #include "proto/base/bytes.h"
-#include "proto/model/event_id.h"
+#include "proto/model/events/event_id.h"
 
 static inline void assert_same_bytes(struct bytes a, struct bytes b)
 {

@@ -2,8 +2,8 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 
 enum { SAMPLE_ARENA_BYTES = 1 << 20 };
 

@@ -1,7 +1,7 @@
 // Random messages between members for tests, and what it means that two are the same.
 #pragma once
 
-#include "proto/model/peer_message.h"
+#include "proto/model/cluster/peer_message.h"
 #include "tests/unit/proto/wire/sample_message.h"
 
 extern const enum peer_message_kind PEER_KINDS[];

@@ -1,7 +1,7 @@
 // Random replies of every kind.
 
 #include "proto/base/limits.h"
-#include "proto/model/position.h"
+#include "proto/model/subscriptions/position.h"
 #include "tests/unit/proto/model/sample_definition.h"
 #include "tests/unit/proto/wire/sample_values.h"
 

@@ -2,11 +2,11 @@
 // message that weir has is shown, and what it says is refused is refused.
 
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/cluster_row.h"
-#include "proto/model/namespace_row.h"
-#include "proto/model/slice.h"
-#include "proto/model/subscription_row.h"
+#include "proto/model/cluster/cluster_row.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/slice.h"
+#include "proto/model/reading/namespace_row.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "tests/unit/check_main.h"

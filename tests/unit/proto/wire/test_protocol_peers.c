@@ -4,9 +4,9 @@
 
 #include "proto/base/hmac.h"
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/member_event.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/cluster/member_event.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/peer_wire.h"
 #include "tests/unit/check_main.h"

@@ -3,10 +3,10 @@
 
 #include <ctype.h>
 
-#include "proto/model/event.h"
-#include "proto/model/filter.h"
-#include "proto/model/reply.h"
-#include "proto/model/version_vector.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/version_vector.h"
+#include "proto/model/reading/filter.h"
+#include "proto/model/requests/reply.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/proto/wire/protocol_document.h"
 #include "tests/unit/sample_bytes.h"

@@ -2,8 +2,8 @@
 // the message, and what comes from a later version is told apart from what is broken.
 
 #include "proto/base/limits.h"
-#include "proto/model/position.h"
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
+#include "proto/model/subscriptions/position.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "proto/wire/pack.h"

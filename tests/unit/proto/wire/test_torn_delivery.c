@@ -1,7 +1,7 @@
 // A delivery that is cut at any byte keeps exactly the events that have arrived whole.
 
-#include "proto/model/event.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/message.h"
 #include "proto/wire/torn_delivery.h"

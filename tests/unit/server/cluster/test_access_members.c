@@ -1,9 +1,9 @@
 // What members say of access when they connect: who must not serve clients yet, and who may not
 // stay.
 
-#include "proto/model/access_event.h"
-#include "proto/model/derived_token.h"
-#include "proto/model/rights.h"
+#include "proto/model/access/access_event.h"
+#include "proto/model/access/derived_token.h"
+#include "proto/model/access/rights.h"
 #include "server/cluster/cluster_state.h"
 #include "server/turn.h"
 #include "tests/unit/check_main.h"

@@ -1,6 +1,6 @@
 // Events that cannot move are not a backlog.
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/cluster_fixture.h"
 

@@ -3,7 +3,7 @@
 
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "proto/wire/peer_wire.h"
 #include "server/turn.h"
 #include "storage/keys.h"

@@ -1,6 +1,6 @@
 // The record that spares unconfirmed events from removals, on a slow disk. The replica is scripted.
 
-#include "proto/model/spare_record.h"
+#include "proto/model/cluster/spare_record.h"
 #include "server/cluster/cluster_state.h"
 #include "storage/commit/commit.h"
 #include "storage/removal/gone.h"

@@ -1,7 +1,7 @@
 // The table finds exactly what plain matching finds, and tries few patterns for it.
 
 #include "proto/base/random.h"
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "server/delivery/filter_table.h"
 #include "tests/unit/check_main.h"
 

@@ -1,7 +1,7 @@
 #include "tests/unit/server/durable/groups_fixture.h"
 
-#include "proto/model/event.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
 
 void groups_open(struct cluster_fixture *fixture)
 {

@@ -2,7 +2,7 @@
 // that produces numbered events, and consumers that record what they are handed.
 #pragma once
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
 #include "tests/unit/check_main.h"

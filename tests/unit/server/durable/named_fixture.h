@@ -1,7 +1,7 @@
 // Numbered events, named holders and PENDING for the workers of workers_fixture.h.
 #pragma once
 
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
 #include "server/durable/holders.h"
 #include "tests/unit/server/durable/workers_fixture.h"
 

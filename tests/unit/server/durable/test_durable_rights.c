@@ -1,7 +1,7 @@
 // Who uses or changes a durable subscription must have the right to read all that it wants: at the
 // node that coordinates it, and at one that forwards.
 
-#include "proto/model/subscription_row.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/attachments_state.h"
 #include "tests/unit/check_main.h"

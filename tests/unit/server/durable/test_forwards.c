@@ -2,8 +2,8 @@
 // of a link. What a member may say wrongly is said here.
 
 #include "proto/base/limits.h"
-#include "proto/model/event.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
 #include "server/session/letter.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/hand.h"

@@ -1,8 +1,8 @@
 // What goes out as whole chunks, to which consumers, and what they spend for it.
 
 #include "proto/base/limits.h"
-#include "proto/model/chunk.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/slice.h"
 #include "server/session/session.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 

@@ -1,7 +1,7 @@
 // Removed events of a durable subscription count as done, wherever they are, and never come again.
 
-#include "proto/model/removal.h"
-#include "proto/model/thin_chunk.h"
+#include "proto/model/events/thin_chunk.h"
+#include "proto/model/removal/removal.h"
 #include "server/durable/groups_state.h"
 #include "server/durable/progress.h"
 #include "storage/store_state.h"

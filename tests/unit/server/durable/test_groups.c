@@ -2,7 +2,7 @@
 
 #include <malloc.h>
 
-#include "proto/model/subscription_row.h"
+#include "proto/model/subscriptions/subscription_row.h"
 #include "server/durable/groups_state.h"
 #include "server/turn.h"
 #include "storage/commit/commit.h"

@@ -1,7 +1,7 @@
 // Two nodes with one subscription, and a worker with a session at each of them.
 #pragma once
 
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "server/durable/attachments_state.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 #include "tests/unit/server/given_access.h"

@@ -1,7 +1,7 @@
 // The native front end as a client sees it: bytes in, bytes out, in pieces of any size.
 
 #include "proto/base/limits.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/slice.h"
 #include "proto/wire/piece.h"
 #include "server/frontend/piece_table.h"
 #include "tests/unit/check_main.h"

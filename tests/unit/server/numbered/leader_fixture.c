@@ -3,9 +3,9 @@
 
 #include "tests/unit/server/numbered/leader_fixture.h"
 
-#include "proto/model/chunk.h"
-#include "proto/model/namespace.h"
-#include "proto/model/removal.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/namespace.h"
+#include "proto/model/removal/removal.h"
 #include "tests/unit/check_main.h"
 
 // --- The series --------------------------------------------------------------------------------

@@ -3,7 +3,7 @@
 
 #include <stdio.h>
 
-#include "proto/model/removal.h"
+#include "proto/model/removal/removal.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/numbered/leader_fixture.h"
 

@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
-#include "proto/model/event.h"
-#include "proto/model/transaction.h"
+#include "proto/model/events/event.h"
+#include "proto/model/numbered/transaction.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/numbered/leader_fixture.h"
 

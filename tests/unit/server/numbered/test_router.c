@@ -1,6 +1,6 @@
 // The way of numbered produces and barriers to the leader and back.
 
-#include "proto/model/step.h"
+#include "proto/model/numbered/step.h"
 #include "server/numbered/jobs.h"
 #include "server/numbered/router.h"
 #include "server/turn.h"

@@ -2,8 +2,8 @@
 
 #include "proto/base/compress.h"
 #include "proto/base/random.h"
-#include "proto/model/chunk.h"
-#include "proto/model/ttl.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/removal/ttl.h"
 #include "server/numbered/slot.h"
 #include "tests/unit/check_main.h"
 

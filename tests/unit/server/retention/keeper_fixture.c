@@ -4,8 +4,8 @@
 
 #include <stdio.h>
 
-#include "proto/model/event.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
 #include "tests/unit/check_main.h"
 
 struct cluster_fixture cluster;

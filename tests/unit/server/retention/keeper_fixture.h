@@ -1,8 +1,8 @@
 // A cluster whose tests set policies, produce events and look at the events that remain.
 #pragma once
 
-#include "proto/model/reply.h"
-#include "proto/model/request.h"
+#include "proto/model/requests/reply.h"
+#include "proto/model/requests/request.h"
 #include "tests/unit/server/cluster_fixture.h"
 
 #define HOUR_MS ((int64_t)3600 * 1000)

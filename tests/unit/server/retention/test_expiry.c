@@ -2,7 +2,7 @@
 
 #include <stdio.h>
 
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/retention/keeper_fixture.h"
 

@@ -1,6 +1,6 @@
 // Changes of policies, tokens and subscriptions hold although a log lacks their events.
 
-#include "proto/model/rights.h"
+#include "proto/model/access/rights.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/progress.h"
 #include "tests/unit/check_main.h"

@@ -1,6 +1,6 @@
 // Producers that are faster than the sweep. The tests step each node's sweep themselves.
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/session/alarms.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/retention/keeper_fixture.h"

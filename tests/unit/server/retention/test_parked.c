@@ -1,7 +1,7 @@
 // Erasures find every parked copy, and requests read few of the copies that they do not concern.
 
-#include "proto/model/parked_event.h"
-#include "proto/model/removal.h"
+#include "proto/model/removal/removal.h"
+#include "proto/model/subscriptions/parked_event.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
 #include "tests/unit/check_main.h"

@@ -2,8 +2,8 @@
 
 #include <stdio.h>
 
-#include "proto/model/member_event.h"
-#include "proto/model/removal.h"
+#include "proto/model/cluster/member_event.h"
+#include "proto/model/removal/removal.h"
 #include "server/cluster/cluster.h"
 #include "server/session/service_state.h"
 #include "tests/unit/check_main.h"

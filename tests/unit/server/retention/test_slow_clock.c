@@ -1,6 +1,6 @@
 // The events of a clock that is behind its node's newest event do not expire early, and do expire.
 
-#include "proto/model/ttl.h"
+#include "proto/model/removal/ttl.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/retention/keeper_fixture.h"
 

@@ -1,6 +1,6 @@
 // Removals by time, and the memory of keys, after a clock was wrong and was corrected.
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/retention/keeper_fixture.h"
 

@@ -1,6 +1,6 @@
 // No kind of request is left out of the audit log by mistake, and no value can break a line.
 
-#include "proto/model/request_type.h"
+#include "proto/model/requests/request_type.h"
 #include "server/session/access/audit.h"
 #include "server/session/access/audit_acts.h"
 #include "tests/unit/check_main.h"

@@ -1,7 +1,7 @@
 // Produces wait for their client's last write, and for the events that this node has relayed.
 
-#include "proto/model/event.h"
-#include "proto/model/tick.h"
+#include "proto/model/cluster/tick.h"
+#include "proto/model/events/event.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/turn.h"

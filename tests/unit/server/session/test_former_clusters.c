@@ -1,6 +1,6 @@
 // The list of former clusters is the same in whatever order their events arrive.
 
-#include "proto/model/version_vector.h"
+#include "proto/model/events/version_vector.h"
 #include "server/cluster/former_seals.h"
 #include "server/session/former_clusters.h"
 #include "tests/unit/check_main.h"

@@ -1,6 +1,6 @@
 // Numbered produces in their session: refusals, rights, and their order with plain produces.
 
-#include "proto/model/format.h"
+#include "proto/model/cluster/format.h"
 #include "server/numbered/router.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/given_access.h"

@@ -1,8 +1,8 @@
 // Pages of a namespace with deleted numbers. The test appends the chunks of the series itself.
 
-#include "proto/model/number_page.h"
-#include "proto/model/page_walk.h"
-#include "proto/model/trimmed.h"
+#include "proto/model/numbered/number_page.h"
+#include "proto/model/numbered/page_walk.h"
+#include "proto/model/numbered/trimmed.h"
 #include "server/session/session.h"
 #include "storage/store_state.h"
 #include "tests/unit/check_main.h"

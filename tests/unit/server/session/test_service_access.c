@@ -1,10 +1,10 @@
 // A client does what its token allows and nothing else, from the moment on at which that is known.
 
-#include "proto/model/chunk.h"
-#include "proto/model/event.h"
-#include "proto/model/namespace_row.h"
-#include "proto/model/request_type.h"
-#include "proto/model/subscription_event.h"
+#include "proto/model/events/chunk.h"
+#include "proto/model/events/event.h"
+#include "proto/model/reading/namespace_row.h"
+#include "proto/model/requests/request_type.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/given_access.h"
 #include "tests/unit/server/node_fixture.h"

@@ -1,7 +1,7 @@
 // Reads of /a while its newest value waits for a cause, although its older values are removed: by a
 // trim in the same slot, or by the policy `last`.
 
-#include "proto/model/trimmed.h"
+#include "proto/model/numbered/trimmed.h"
 #include "server/cluster/cluster.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/resp/settings.h"

@@ -1,6 +1,6 @@
 // A subscription never passes removed events in silence, and never delivers them.
 
-#include "proto/model/spare_record.h"
+#include "proto/model/cluster/spare_record.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "storage/removal/gone.h"

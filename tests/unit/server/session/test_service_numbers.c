@@ -2,8 +2,8 @@
 // them. The test appends the chunks of two series itself.
 
 #include "proto/base/compress.h"
-#include "proto/model/namespace_row.h"
-#include "proto/model/number_page.h"
+#include "proto/model/numbered/number_page.h"
+#include "proto/model/reading/namespace_row.h"
 #include "server/session/block_run.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"

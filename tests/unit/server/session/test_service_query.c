@@ -1,7 +1,7 @@
 // Requests with one reply: get, last, neighbor, namespaces, status, ping; and `after` on them.
 
 #include "proto/base/limits.h"
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/node_fixture.h"
 

@@ -2,7 +2,7 @@
 // moved by hand here, as the cluster's driver moves it in a node.
 
 #include "proto/base/limits.h"
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"

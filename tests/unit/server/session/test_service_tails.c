@@ -1,6 +1,6 @@
 // No client gets the events after a seal, whenever the node learns of the seal.
 
-#include "proto/model/namespace_row.h"
+#include "proto/model/reading/namespace_row.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"

@@ -4,8 +4,8 @@
 
 #include "proto/base/compress.h"
 #include "proto/base/random.h"
-#include "proto/model/number_page.h"
-#include "proto/model/trimmed.h"
+#include "proto/model/numbered/number_page.h"
+#include "proto/model/numbered/trimmed.h"
 #include "server/session/block_run.h"
 #include "server/session/session.h"
 #include "server/session/subscription/subscription.h"

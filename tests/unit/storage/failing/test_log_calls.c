@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "proto/base/limits.h"
-#include "proto/model/event.h"
-#include "proto/model/slice.h"
+#include "proto/model/events/event.h"
+#include "proto/model/events/slice.h"
 #include "storage/disk/disk_rocksdb.h"
 #include "storage/store.h"
 #include "tests/unit/check_main.h"

@@ -4,7 +4,7 @@
 #pragma once
 
 #include "proto/base/random.h"
-#include "proto/model/chunk.h"
+#include "proto/model/events/chunk.h"
 #include "storage/index/internal.h"
 #include "tests/disk/disk_memory.h"
 

@@ -1,6 +1,6 @@
 // Who gets what, in which order, and when the group has enough.
 
-#include "proto/model/event.h"
+#include "proto/model/events/event.h"
 #include "tests/unit/server/durable/core/group_fixture.h"
 
 static struct group_fixture fixture;

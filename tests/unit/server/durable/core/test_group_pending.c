@@ -1,7 +1,7 @@
 // Pending events of a group against a model that has one row for each event.
 
 #include "proto/base/random.h"
-#include "proto/model/pending.h"
+#include "proto/model/subscriptions/pending.h"
 #include "tests/unit/server/durable/core/group_fixture.h"
 
 enum { EVENTS = 300, COLLECTOR = 1, NAMED_FIRST = 2, NAMED_COUNT = 3, STEPS = 1500 };

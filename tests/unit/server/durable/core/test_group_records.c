@@ -1,6 +1,6 @@
 // A group records attempts, delays and leases, and another group goes on from these records.
 
-#include "proto/model/checkpoint_tail.h"
+#include "proto/model/subscriptions/checkpoint_tail.h"
 #include "tests/unit/server/durable/core/group_fixture.h"
 
 enum { HOLDER = 1, OTHER = 2, RECORDS_MAX = 8 };

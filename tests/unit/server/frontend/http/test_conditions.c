@@ -1,7 +1,7 @@
 // Numbered produces and linearizable reads over HTTP. The test plays the leader: it takes requests
 // from the service before a turn would send them away.
 
-#include "proto/model/format.h"
+#include "proto/model/cluster/format.h"
 #include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/produce/numbered.h"

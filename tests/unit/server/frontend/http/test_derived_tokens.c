@@ -1,7 +1,7 @@
 // What a node lets the holder of a derived token do over HTTP, and for how long.
 
-#include "proto/model/derived_token.h"
-#include "proto/model/token.h"
+#include "proto/model/access/derived_token.h"
+#include "proto/model/access/token.h"
 #include "server/session/access/access.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/native_fixture.h"

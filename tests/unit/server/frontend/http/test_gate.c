@@ -3,7 +3,7 @@
 
 #include "proto/base/hmac.h"
 #include "proto/base/list.h"
-#include "proto/model/token.h"
+#include "proto/model/access/token.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/settings.h"
 #include "tests/unit/check_main.h"

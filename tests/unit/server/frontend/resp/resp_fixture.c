@@ -1,6 +1,6 @@
 #include "tests/unit/server/frontend/resp/resp_fixture.h"
 
-#include "proto/model/token.h"
+#include "proto/model/access/token.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/given_access.h"
 
