@@ -7,10 +7,10 @@
 
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/connect/arguments.h"
-#include "client-cli/connect/projection_file.h"
+#include "client-cli/connect/projection/projection_file.h"
 #include "client-cli/connect/sink.h"
 #include "client-cli/connect/source.h"
-#include "client-cli/connect/webhook.h"
+#include "client-cli/connect/webhook/webhook.h"
 #include "proto/tls/authorities.h"
 
 // The file is read only here, so that a deployment never changes a running process.

@@ -1,6 +1,6 @@
 // Takes the place of each adapter whose library's headers the build did not find.
 
-#include "client-cli/connect/postgres.h"
+#include "client-cli/connect/database/postgres.h"
 #include "client-cli/connect/sink.h"
 #include "client-cli/connect/source.h"
 

@@ -4,7 +4,7 @@
 #include "client-cli/connect/partial_erasure.h"
 
 #include "client-cli/common/views.h"
-#include "client-cli/connect/projection_state.h"
+#include "client-cli/connect/projection/projection_state.h"
 #include "proto/base/link_folder.h"
 
 // Sets whether a subscription to the names gets an event, or else a notice of a loss. The node

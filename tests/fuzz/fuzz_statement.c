@@ -1,7 +1,7 @@
 // A projection's SQL, a NUL, and an event's data. Each statement uses up some text, stays the same
 // when it is split again, and gets a value for each parameter or a reason.
 
-#include "client-cli/connect/statement.h"
+#include "client-cli/connect/projection/statement.h"
 
 #include <assert.h>
 #include <stdlib.h>

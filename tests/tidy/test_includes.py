@@ -280,10 +280,13 @@ SERVER_ROOT_FILES = {
 LIBRARIES = {
     "rocksdb/": (("storage/disk/disk_rocksdb_state.h",), 1),
     "msgpack": (("proto/",), 2),
-    "libfyaml.h": (("proto/yaml/", "server/config/", "client-cli/connect/projection_file.c"), 3),
-    "sqlite3.h": (("client-cli/connect/sqlite.c",), 1),
-    "libpq-fe.h": (("client-cli/connect/postgres",), 1),
-    "librdkafka/": (("client-cli/connect/kafka",), 1),
+    "libfyaml.h": (
+        ("proto/yaml/", "server/config/", "client-cli/connect/projection/projection_file.c"),
+        3,
+    ),
+    "sqlite3.h": (("client-cli/connect/database/sqlite.c",), 1),
+    "libpq-fe.h": (("client-cli/connect/database/postgres",), 1),
+    "librdkafka/": (("client-cli/connect/broker/kafka",), 1),
     "http_parser.h": (("server/frontend/http/parser.c",), 1),
     "llhttp.h": (("server/frontend/http/parser.c",), 1),
     "zlib.h": (("server/frontend/http/gzip.c", "client-cli/archive/gzip.c"), 2),
@@ -294,7 +297,7 @@ LIBRARIES = {
         ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c")
         + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c", "proto/base/ed25519.c")
         + ("server/embed/exit_handlers.c", "proto/tls/authorities.c")
-        + ("client-cli/connect/amqp.c",),  # sets up the context that rabbitmq-c creates
+        + ("client-cli/connect/broker/amqp.c",),  # sets up the context that rabbitmq-c creates
         10,
     ),
     "microhttpd.h": (("client-cli/serve/gateway.c",), 1),
@@ -310,20 +313,21 @@ LIBRARIES = {
     ),
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
     "sys/socket.h": (
-        ("proto/tls/tls.c", "server/net/", "client/", "examples/", "client-cli/connect/amqp.c")
-        + ("client-cli/connect/postgres_connection.c",)  # gives up a server that is silent
+        ("proto/tls/tls.c", "server/net/", "client/", "examples/")
+        + ("client-cli/connect/broker/amqp.c",)
+        + ("client-cli/connect/database/postgres_connection.c",)  # gives up a server that is silent
         + ("client-cli/serve/",)
         + ("proto/os/service_manager.c",),  # a datagram to systemd
         None,
     ),
     "netinet/": (
-        ("server/net/", "client/", "client-cli/connect/amqp.c")
-        + ("client-cli/connect/postgres_connection.c",),
+        ("server/net/", "client/", "client-cli/connect/broker/amqp.c")
+        + ("client-cli/connect/database/postgres_connection.c",),
         None,
     ),
     "netdb.h": (
         ("server/net/", "client/", "examples/", "client-cli/serve/listener.c")
-        + ("client-cli/connect/postgres_connection.c",),
+        + ("client-cli/connect/database/postgres_connection.c",),
         None,
     ),
     "sys/epoll.h": (

@@ -713,7 +713,7 @@ unit_tests += {
       'common/print_event',
       'common/text_decoder',
       'connect/message_id',
-      'connect/webhook_pace',
+      'connect/webhook/webhook_pace',
       'consume/cursor_file',
       'follow/attempts',
       'produce/copies',
