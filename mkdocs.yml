@@ -6,7 +6,7 @@ site_dir: build-site
 use_directory_urls: false
 strict: true
 hooks:
-  - deploy/mkdocs_hooks.py
+  - tools/mkdocs_hooks.py
 
 theme:
   name: material

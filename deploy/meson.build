@@ -144,7 +144,7 @@ contents = [
 custom_target(
   'contents',
   output: 'weir.spdx.json',
-  command: [files('list-contents'), meson.project_version(), contents, adapter_contents],
+  command: [files('../tools/list-contents'), meson.project_version(), contents, adapter_contents],
   capture: true,
   install: true,
   install_dir: documents,

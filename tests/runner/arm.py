@@ -12,7 +12,7 @@ from jobs import Job
 
 sys.path.append(str(ROOT))
 
-from deploy import sysroot
+from tools import sysroot
 
 LIBRARIES = sysroot.CACHE / "tests"
 

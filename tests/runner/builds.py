@@ -57,7 +57,7 @@ class Build:
     def compile(self, targets: Iterable[str]) -> None:
         """Raises CalledProcessError."""
         print(f"== build {self.name}")
-        command = [str(ROOT / "deploy/ninja-progress"), "-C", self.name, f"-j{CORES}", "-k0"]
+        command = [str(ROOT / "tools/ninja-progress"), "-C", self.name, f"-j{CORES}", "-k0"]
         subprocess.run([*command, *targets], cwd=ROOT, check=True)
 
     def introspect(self, subject: str) -> Any:

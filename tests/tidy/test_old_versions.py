@@ -14,7 +14,7 @@ HISTORY = {"CHANGELOG.md", "debian/changelog", "docs/upgrading-old.md"}
 # Words before the number that show it to be another program's version.
 OTHER_PROGRAMS = ("eredis ",)
 
-WHOLE_FOLDERS = ("docs/", "deploy/", "debian/", "server/frontend/http/console/")
+WHOLE_FOLDERS = ("docs/", "deploy/", "tools/", "debian/", "server/frontend/http/console/")
 SOURCES = (".c", ".py", ".js", ".ts", ".go", ".java", ".rs", ".ex", ".rb", ".cs")
 TESTS = re.compile(r"(^|/)tests?/|_test\.go$")
 RELEASE = re.compile(r"^## (\d+\.\d+\.\d+) \([0-9a-f]+\)$", re.MULTILINE)

@@ -12,7 +12,7 @@ from harness.pages import read_page
 from harness.webhook_server import Webhook
 from harness.weir_test import ROOT, Process, Server, expect, expect_equal, free_port
 
-sys.path.append(os.path.join(ROOT, "deploy"))
+sys.path.append(os.path.join(ROOT, "tools"))
 
 import sysroot
 from releasing import arm_programs, conda, old_systems

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""deploy/release: the same bytes twice, and programs that need only glibc 2.34 and libgcc.
+"""tools/release: the same bytes twice, and programs that need only glibc 2.34 and libgcc.
 
 The Debian packages are made of this build, without compiling it again.
 """
@@ -22,8 +22,8 @@ from harness.weir_test import BUILD, ENVIRONMENT, ROOT, Skip
 from harness.weir_test import expect, expect_equal, main, slow_test
 from release_systems import ARM, X86
 
-RELEASE = os.path.join(ROOT, "deploy", "release")
-LIST_CONTENTS = os.path.join(ROOT, "deploy", "list-contents")
+RELEASE = os.path.join(ROOT, "tools", "release")
+LIST_CONTENTS = os.path.join(ROOT, "tools", "list-contents")
 TOOLS = ("dh", "npm", "patchelf", ARM.tool("g++"), *ARM.emulator)
 NOT_BUNDLED = re.compile(r"lib(systemd|gcrypt|gpg-error|gcc_s)\.")
 

@@ -19,7 +19,7 @@ def make_checkout(folder):
     """Links to this tree, with a build/ in which ninja has nothing to do."""
     build = Path(folder, "build")
     build.mkdir()
-    for name in ("deploy", "clients", "LICENSE"):
+    for name in ("deploy", "tools", "clients", "LICENSE"):
         Path(folder, name).symlink_to(Path(ROOT, name))
     for name in ("server", "client-cli"):
         (build / name).symlink_to(Path(BUILD, name))

@@ -20,7 +20,7 @@ from pathlib import Path
 import sysroot
 
 ARCHITECTURE = "amd64"
-CONTAINERFILE = Path(__file__).with_name("Containerfile")
+CONTAINERFILE = Path(__file__).resolve().parents[1] / "deploy/Containerfile"
 # Debian's libfyaml must stay out: weir would prefer it to the tarball's, and it has GPL code.
 PACKAGES = (
     "base-files", "ca-certificates", "dash", "libc6", "libgcc-s1", "libstdc++6", "tzdata",
@@ -49,7 +49,7 @@ def read_instructions() -> dict[str, str]:
 def make_settings(instructions: dict[str, str], version: str) -> dict[str, object]:
     health = re.fullmatch(r"--start-period=(\d+)m CMD (\[.*\])", instructions["HEALTHCHECK"])
     if not health:
-        raise ValueError(f"deploy/image.py cannot read the HEALTHCHECK of {CONTAINERFILE}")
+        raise ValueError(f"tools/image.py cannot read the HEALTHCHECK of {CONTAINERFILE}")
     return {
         "User": instructions["USER"],
         "WorkingDir": instructions["WORKDIR"],
@@ -177,7 +177,7 @@ def write(top: Path, path: Path, version: str, seconds: int) -> None:
         "created": created,
         "config": make_settings(instructions, version),
         "rootfs": {"type": "layers", "diff_ids": [f"sha256:{layer_hash}"]},
-        "history": [{"created": created, "created_by": "deploy/release"}],
+        "history": [{"created": created, "created_by": "tools/release"}],
     }
     config = json.dumps(description).encode()
     config_name, layer_name = hashlib.sha256(config).hexdigest() + ".json", layer_hash + ".tar"

@@ -70,7 +70,7 @@ class DebianLibraries:
                     return path, package
         raise Refusal(
             f"the licence of {name} is unknown: read the copyright file of its Debian package, "
-            "and add the licence of the library to LICENSES in deploy/releasing/libraries.py"
+            "and add the licence of the library to LICENSES in tools/releasing/libraries.py"
         )
 
 

@@ -12,7 +12,7 @@ from .libfyaml import NOT_BUNDLED_NOTE
 from .machines import Machine
 from .old_systems import GLIBC
 
-SOURCES = ROOT / "deploy/weir_bin"
+SOURCES = ROOT / "tools/weir_bin"
 LICENSE_FILE = ROOT / "LICENSE"
 SUMMARY = "The programs of the weir event stream server: weir-server and weir"
 LICENSE = "Apache-2.0 for weir; share/doc has the licences of the bundled libraries"
@@ -55,7 +55,7 @@ def lay_out_wheel(top: Path, target: Path, version: str, machine: Machine, readm
         ],
         "WHEEL": [
             "Wheel-Version: 1.0",
-            "Generator: deploy/release",
+            "Generator: tools/release",
             "Root-Is-Purelib: false",
             f"Tag: py3-none-manylinux_{GLIBC[0]}_{GLIBC[1]}_{machine.name}",
         ],

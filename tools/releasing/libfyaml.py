@@ -46,7 +46,7 @@ def check(folder: Path, systems: list[DebianLibraries], work: Path) -> tuple[Mac
     library, licence = folder / "lib" / FYAML, folder / "LICENSE"
     for path in (library, licence):
         if not path.is_file():
-            raise Refusal(f"{path} is missing: deploy/fetch-libfyaml makes such a folder")
+            raise Refusal(f"{path} is missing: tools/fetch-libfyaml makes such a folder")
     elf_number = int.from_bytes(library.read_bytes()[18:20], "little")
     debian = next((each for each in systems if each.machine.elf_number == elf_number), None)
     if debian is None:
@@ -58,7 +58,7 @@ def check(folder: Path, systems: list[DebianLibraries], work: Path) -> tuple[Mac
         minimum = ".".join(map(str, VERSION_MIN))
         raise Refusal(
             f"{folder} has libfyaml {version}, and versions before {minimum} have a file under "
-            "the GPL 2: get a later one with deploy/fetch-libfyaml"
+            "the GPL 2: get a later one with tools/fetch-libfyaml"
         )
     return debian.machine, Libfyaml(library, licence, version)
 
@@ -70,6 +70,6 @@ def choose_libfyaml(
     if len(chosen) < len(folders):
         raise Refusal("--libfyaml names two libraries for one processor: leave one out")
     if X86 not in chosen:  # conda-forge's is for x86 alone
-        run(ROOT / "deploy/fetch-libfyaml", work / "libfyaml")
+        run(ROOT / "tools/fetch-libfyaml", work / "libfyaml")
         _, chosen[X86] = check(work / "libfyaml", systems, work)
     return chosen
