@@ -96,6 +96,7 @@ nav:
       - libweir: client.md
       - A node inside an application: embedding.md
       - Protocol: protocol.md
+      - Details: details.md
       - Limits: limits.md
       - Performance: performance.md
   - Internals:

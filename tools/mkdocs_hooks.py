@@ -22,7 +22,7 @@ CODE_OR_LINK = re.compile(CODE + r"|\]\((?![a-z]+:)(?P<path>[^)#\s]+)", re.MULTI
 WORDS_AFTER_LANGUAGE = re.compile(r"^(```[\w-]+) .*", re.MULTILINE)
 TABLE_ROW = re.compile(r"^\|.*", re.MULTILINE)
 # Debian's version of the theme cannot lower a page's rank, so these are found by their title only.
-FOUND_BY_TITLE = re.compile(r"internals/|protocol\.html|repository/(?!clients/|README)")
+FOUND_BY_TITLE = re.compile(r"internals/|(protocol|details)\.html|repository/(?!clients/|README)")
 # The search ranks a section above all others for these words.
 SEARCH_WORDS = {
     "alarms.html#disk_full": ["disk", "full"],

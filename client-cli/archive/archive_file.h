@@ -1,4 +1,4 @@
-// The name and the text of one file of an archive (docs/protocol.md, "Files of an archive").
+// The name and the text of one file of an archive (docs/details.md, "Files of an archive").
 //
 // The text is a whole export (export_marks.h): its first marks, the cursor at which it begins,
 // events and `gone` marks, the folder of the next file, and the cursor at which it ends.

@@ -1,5 +1,5 @@
 // A blob: content that is stored under its hash, as the numbered events of one namespace.
-// docs/protocol.md describes the layout.
+// docs/details.md describes the layout.
 #pragma once
 
 #include "client-cli/common/command.h"

@@ -21,10 +21,18 @@ def anchors(text):
         yield re.sub(r"[^\w\- ]", "", title).replace(" ", "-")
 
 
+def unlisted_sections(text):
+    """Returns the sections that a page's table of contents, if it has one, leaves out."""
+    listed = re.findall(r"(?m)^- \[(.*)\]\(#.*\)$", text.partition("\n## ")[0])
+    sections = re.findall(r"(?m)^## (.*)$", FENCE.sub("", text))
+    return [section for section in sections if listed and section not in listed]
+
+
 def check(root):
     found = []
     for path in tidy.files(root, ".md"):
         text = tidy.read(root, path)
+        found += [f"{path}: its contents lack {title}" for title in unlisted_sections(text)]
         plain = CODE.sub("", FENCE.sub(lambda m: "\n" * m[0].count("\n"), text))
         for match in LINK.finditer(plain):
             target = match.group(1)
@@ -43,6 +51,7 @@ def check(root):
 BAD = [
     ("a link to nothing", {"docs/a.md": "see [b](b.md)\n"}),
     ("a link to no heading", {"a.md": "see [b](#b)\n\n# a\n"}),
+    ("contents that lack a section", {"a.md": "# a\n\n- [b](#b)\n\n## b\n\n## c\n"}),
 ]
 GOOD = [
     ("links that lead somewhere", {"a.md": "[b](docs/b.md#the-b)\n", "docs/b.md": "# The b\n"}),

@@ -1,4 +1,4 @@
-"""Blobs: content of any size in numbered parts, named by its hash. See docs/protocol.md."""
+"""Blobs: content of any size in numbered parts, named by its hash. See docs/details.md."""
 
 import hashlib
 import os

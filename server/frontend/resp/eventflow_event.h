@@ -1,4 +1,4 @@
-// The events of EventflowDB: how weir stores them, and their JSON (docs/protocol.md).
+// The events of EventflowDB: how weir stores them, and their JSON (docs/details.md).
 #pragma once
 
 #include "proto/model/cluster/uuid.h"

@@ -1,4 +1,4 @@
-// The names of MeiliES's streams (docs/protocol.md).
+// The names of MeiliES's streams (docs/details.md).
 #pragma once
 
 #include "proto/base/bytes.h"
