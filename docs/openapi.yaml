@@ -257,6 +257,13 @@ paths:
             504 too. A repeat with the same Idempotency-Key or Weir-Tag gets the reply to the first
             request.
           schema: {type: string, examples: [/replies]}
+        - name: subscription
+          in: query
+          description: >-
+            The events are a worker's reply to a job of this subscription. If the subscription would
+            deliver one of them, the status is 400, and nothing is stored. The node checks only a
+            subscription that it knows, and that the token may consume.
+          schema: {type: string, examples: [mail]}
         - name: local
           in: query
           description: >-
@@ -1744,6 +1751,11 @@ components:
         data_base64: {type: string, description: Replaces data if the bytes are not UTF-8.}
         cursor: &cursor {$ref: "#/components/schemas/Cursor"}
         attempt: {type: integer, format: int64, description: Only in leased events.}
+        correlation:
+          description: >-
+            Only in leased events. Copy it into the attribute correlation of the reply. It is the
+            event's first attribute correlation, or else the id that its producer got.
+          $ref: "#/components/schemas/AttributeValue"
         lease: {type: string, description: Only in leased events.}
     Timer:
       description: A waiting timer, with the event that it will store.

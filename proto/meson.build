@@ -74,6 +74,7 @@ model_sources = files(
   'model/requests/request_type.c',
   'model/subscriptions/checkpoint_tail.c',
   'model/subscriptions/follower.c',
+  'model/subscriptions/job_reply.c',
   'model/subscriptions/lease.c',
   'model/subscriptions/parked_event.c',
   'model/subscriptions/pending.c',

@@ -297,6 +297,7 @@ node_sources = files(
   'session/query/timers_read.c',
   'session/query/version_lookup.c',
   'session/readiness.c',
+  'session/reply_guard.c',
   'session/reported_end.c',
   'session/service.c',
   'session/session.c',

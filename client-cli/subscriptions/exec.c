@@ -200,7 +200,7 @@ static void conclude_job(struct exec *exec, struct job **place, const char *fail
     }
     int err = replier_send(&exec->replier, exec->member.weir, *place, failure, place);
     if (err != 0) {
-        on_replied(exec, place, err, weir_reason_text(exec->member.weir));
+        on_replied(exec, place, err, exec->replier.reason.text);
     }
 }
 

@@ -1,6 +1,7 @@
 // A subscription that receives its own replies would fill the disk. Its patterns are therefore
-// tried at the start with a sample name each, which finds the usual mistakes but cannot find all.
-// So the namespace of every reply is checked again before its command runs.
+// tried at the start with a sample job each, which finds the usual mistakes but cannot find all.
+// So every reply is checked again before its command runs. The native protocol has no refusal for
+// this, so the command applies the node's rule (job_reply.h) itself.
 
 #include "client-cli/subscriptions/replier.h"
 
@@ -10,29 +11,23 @@
 
 #include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
-#include "proto/model/numbered/timer.h"
-#include "proto/model/reading/glob.h"
+#include "proto/model/subscriptions/job_reply.h"
 #include "proto/text/replies.h"
 
-#define CONTENT_TYPE "content-type"
+enum { NAME_SIZE = NAMESPACE_BYTES_MAX + sizeof REPLIES_SUFFIX, REPLY_ATTRIBUTES_MAX = 3 };
 
-enum { NAME_SIZE = NAMESPACE_BYTES_MAX + sizeof REPLIES_SUFFIX };
+// A reply without its data.
+struct reply_head {
+    const char *name;
+    struct weir_id parent;
+    struct attribute correlation; // only the value counts
+    const char *error;            // NULL: the command has succeeded
+};
 
 void replier_deinit(struct replier *replier)
 {
-    while (replier->globs_count > 0) {
-        glob_free(replier->globs[--replier->globs_count]);
-    }
-}
-
-static bool is_selected(const struct replier *replier, const char *name)
-{
-    for (size_t i = 0; i < replier->globs_count; i++) {
-        if (glob_matches(replier->globs[i], bytes_of_text(name))) {
-            return true;
-        }
-    }
-    return false;
+    filter_unref(replier->filter);
+    replier->filter = NULL;
 }
 
 static int refuse_loop(struct replier *replier, const char *name)
@@ -51,86 +46,118 @@ static int lack_memory(struct replier *replier)
     return WEIR_ERR_MEMORY;
 }
 
-// --- The check at the start --------------------------------------------------------------------
-
-// Whether the subscription asks for an attribute that no reply has.
-static bool excludes_replies(const struct weir_definition *definition)
+// Returns the namespace of the reply to a job in `job_name`. It may be in `room`.
+static const char *name_of_reply(const struct replier *replier, struct bytes job_name,
+                                 char room[NAME_SIZE])
 {
-    struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
-    uint32_t count = matches_of_definition(definition, matches);
-    for (uint32_t i = 0; i < count; i++) {
-        struct bytes key = matches[i].name;
-        if (!bytes_equal(key, bytes_of_text(REPLIES_CORRELATION)) &&
-            !bytes_equal(key, bytes_of_text(REPLIES_ERROR)) &&
-            !bytes_equal(key, bytes_of_text(CONTENT_TYPE))) {
-            return true;
-        }
-    }
-    return false;
+    snprintf(room, NAME_SIZE, "%.*s" REPLIES_SUFFIX, (int)job_name.length,
+             (const char *)job_name.data);
+    return replier->options->name ? replier->options->name : room;
 }
 
-static int add_glob(struct replier *replier, const char *text, bool is_name)
+static struct attribute text_attribute(const char *key, const char *value)
 {
-    struct reason reason;
-    assert(replier->globs_count < PATTERNS_MAX);
-    struct glob **glob = &replier->globs[replier->globs_count];
-    int err = is_name ? glob_of_name(bytes_of_text(text), glob, &reason)
-                      : glob_compile(bytes_of_text(text), glob, &reason);
-    replier->globs_count += err == 0;
-    return err;
+    return (struct attribute){bytes_of_text(key), bytes_of_text(value), true};
 }
 
-static int add_globs(struct replier *replier, const struct weir_definition *definition)
+static size_t list_attributes(const struct replier *replier, const struct reply_head *reply,
+                              struct attribute out[REPLY_ATTRIBUTES_MAX])
 {
-    int err = 0;
-    if (definition->patterns_count + definition->names_count == 0) {
-        return add_glob(replier, "**", false);
+    const char *type = reply->error ? "text/plain; charset=utf-8" : replier->options->type;
+    size_t count = 0;
+    out[count] = reply->correlation;
+    out[count++].key = bytes_of_text(JOB_REPLY_CORRELATION);
+    if (reply->error) {
+        out[count++] = text_attribute(REPLIES_ERROR, reply->error);
     }
-    for (size_t i = 0; err == 0 && i < definition->patterns_count; i++) {
-        err = add_glob(replier, definition->patterns[i], false);
+    if (type) {
+        out[count++] = text_attribute("content-type", type);
     }
-    for (size_t i = 0; err == 0 && i < definition->names_count; i++) {
-        err = add_glob(replier, definition->names[i], true);
-    }
-    return err;
+    return count;
 }
 
-// Tries the pattern with an x in place of its wildcards.
-static int check_sample(struct replier *replier, const char *pattern)
+static int check_reply(struct replier *replier, const struct reply_head *reply)
 {
-    char name[NAME_SIZE];
-    size_t length = 0;
-    for (const char *at = pattern; *at && length < NAMESPACE_BYTES_MAX; at++) {
-        if (at[0] != '*' || at[1] != '*') {
-            name[length++] = (char)(*at == '*' || *at == '?' ? 'x' : *at);
-        }
-    }
-    name[length] = '\0';
-    if (!is_selected(replier, name)) {
+    if (!replier->filter) {
         return 0;
     }
-    snprintf(name + length, sizeof name - length, REPLIES_SUFFIX);
-    return is_selected(replier, name) ? refuse_loop(replier, name) : 0;
+    struct attribute attributes[REPLY_ATTRIBUTES_MAX];
+    size_t count = list_attributes(replier, reply, attributes);
+    struct buffer encoded = {0};
+    if (attributes_append(&encoded, attributes, count, id_from(reply->parent)) != 0) {
+        buffer_deinit(&encoded);
+        return lack_memory(replier);
+    }
+    const struct event event = {.name = bytes_of_text(reply->name),
+                                .attributes = buffer_bytes(&encoded)};
+    bool is_loop = job_reply_is_delivered(replier->filter, &event);
+    buffer_deinit(&encoded);
+    return is_loop ? refuse_loop(replier, reply->name) : 0;
+}
+
+// Checks the replies that a job may get. The text of an error is only known in replier_send.
+static int check_outcomes(struct replier *replier, struct reply_head reply)
+{
+    int err = check_reply(replier, &reply);
+    reply.error = "";
+    return err == 0 && replier->options->has_errors ? check_reply(replier, &reply) : err;
+}
+
+// --- The check at the start --------------------------------------------------------------------
+
+// Tries a job in the pattern, with an x in place of its wildcards.
+static int check_sample(struct replier *replier, struct bytes pattern, struct reply_head reply)
+{
+    uint8_t name[NAMESPACE_BYTES_MAX];
+    size_t length = 0;
+    for (size_t i = 0; i < pattern.length && length < sizeof name; i++) {
+        const uint8_t *at = &pattern.data[i];
+        if (at[0] != '*' || i + 1 == pattern.length || at[1] != '*') {
+            name[length++] = *at == '*' || *at == '?' ? 'x' : *at;
+        }
+    }
+    if (!replier->options->name && !filter_matches(replier->filter, bytes_of(name, length))) {
+        return 0;
+    }
+    char room[NAME_SIZE];
+    reply.name = name_of_reply(replier, bytes_of(name, length), room);
+    return check_outcomes(replier, reply);
+}
+
+// The correlation of a job that has the attributes for which the subscription asks.
+static struct attribute sample_correlation(const struct filter_conditions *conditions)
+{
+    struct attribute attributes[ATTRIBUTE_MATCHES_MAX];
+    for (uint32_t i = 0; i < conditions->attributes_count; i++) {
+        const struct attribute_match *match = &conditions->attributes[i];
+        attributes[i] = (struct attribute){.key = match->name, .value = match->value};
+    }
+    const struct attribute *found = job_reply_correlation(attributes, conditions->attributes_count);
+    return found ? *found : text_attribute("", "");
 }
 
 static int check_definition(struct replier *replier, const struct weir_definition *definition)
 {
-    const char *name = replier->options->name;
-    if (!replier->options->is_on || excludes_replies(definition)) {
-        return 0;
+    struct filter_entry entries[PATTERNS_MAX];
+    size_t count = 0;
+    assert(definition->patterns_count + definition->names_count <= PATTERNS_MAX);
+    for (size_t i = 0; i < definition->patterns_count; i++) {
+        entries[count++] = (struct filter_entry){bytes_of_text(definition->patterns[i]), false};
     }
-    if (add_globs(replier, definition) != 0) {
+    for (size_t i = 0; i < definition->names_count; i++) {
+        entries[count++] = (struct filter_entry){bytes_of_text(definition->names[i]), true};
+    }
+    struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
+    const struct filter_conditions conditions = {
+        .attributes = matches, .attributes_count = matches_of_definition(definition, matches)};
+    struct reason ignored;
+    if (filter_new_with(entries, count, &conditions, &replier->filter, &ignored) != 0) {
         return lack_memory(replier); // the library or the node has checked the patterns
     }
-    if (name) {
-        return is_selected(replier, name) ? refuse_loop(replier, name) : 0;
-    }
-    int err = check_sample(replier, "/*");
-    for (size_t i = 0; err == 0 && i < definition->patterns_count; i++) {
-        err = check_sample(replier, definition->patterns[i]);
-    }
-    for (size_t i = 0; err == 0 && i < definition->names_count; i++) {
-        err = check_sample(replier, definition->names[i]);
+    const struct reply_head reply = {.correlation = sample_correlation(&conditions)};
+    int err = check_sample(replier, bytes_of_text("/*"), reply);
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = check_sample(replier, entries[i].text, reply);
     }
     return err;
 }
@@ -138,67 +165,86 @@ static int check_definition(struct replier *replier, const struct weir_definitio
 void replier_check(struct replier *replier, const struct weir_definition *definition)
 {
     replier_deinit(replier);
-    replier->err = check_definition(replier, definition);
+    replier->err = replier->options->is_on ? check_definition(replier, definition) : 0;
 }
 
 // --- Replies -----------------------------------------------------------------------------------
 
-int replier_prepare(struct replier *replier, const struct weir_event *event, struct job *job)
+// The value may be in `id`.
+static struct attribute correlation_of(const struct weir_event *event, char id[WEIR_ID_TEXT_SIZE])
 {
-    char name[NAME_SIZE];
-    char id[WEIR_ID_TEXT_SIZE];
-    struct weir_attribute correlation;
-    assert(replier->options->is_on && !job->reply_name);
-    if (replier->options->name) {
-        snprintf(name, sizeof name, "%s", replier->options->name);
-    } else {
-        snprintf(name, sizeof name, "%.*s" REPLIES_SUFFIX, (int)event->name.length,
-                 (const char *)event->name.data);
+    struct attribute attributes[ATTRIBUTES_MAX + 1]; // with the parent
+    struct weir_attribute next;
+    size_t count = 0;
+    size_t position = 0;
+    while (count <= ATTRIBUTES_MAX && weir_event_attribute(event, &position, &next) == 0) {
+        attributes[count++] = attribute_from(&next);
     }
-    if (is_selected(replier, name)) {
-        return refuse_loop(replier, name);
-    }
-    if (weir_event_find(event, REPLIES_CORRELATION, &correlation) != 0 &&
-        (weir_event_find(event, ATTRIBUTE_TIMER, &correlation) != 0 ||
-         !timer_is_id_text(bytes_from(correlation.value)))) {
-        weir_id_format(event->id, id);
-        correlation = (struct weir_attribute){.value = weir_text(id), .is_text = true};
-    }
-    job->is_correlation_text = correlation.is_text;
-    job->reply_name = strdup(name);
-    if (!job->reply_name || buffer_append(&job->correlation, bytes_from(correlation.value)) != 0) {
-        return lack_memory(replier);
-    }
-    return 0;
+    const struct attribute *found = job_reply_correlation(attributes, count);
+    weir_id_format(event->id, id);
+    return found ? *found : text_attribute("", id);
 }
 
-int replier_send(const struct replier *replier, struct weir *weir, struct job *job,
-                 const char *error, void *context)
+static struct reply_head head_of(const struct job *job, const char *error)
 {
-    const char *type = error ? "text/plain; charset=utf-8" : replier->options->type;
-    struct weir_attribute attributes[3] = {{weir_text(REPLIES_CORRELATION),
-                                            bytes_to(buffer_bytes(&job->correlation)),
-                                            job->is_correlation_text}};
-    size_t count = 1;
-    assert(job->reply_name);
-    if (error) {
-        attributes[count++] =
-            (struct weir_attribute){weir_text(REPLIES_ERROR), weir_text(error), true};
+    return (struct reply_head){
+        .name = job->reply_name,
+        .parent = job->id,
+        .correlation = {.value = buffer_bytes(&job->correlation),
+                        .value_is_text = job->is_correlation_text},
+        .error = error,
+    };
+}
+
+int replier_prepare(struct replier *replier, const struct weir_event *event, struct job *job)
+{
+    char room[NAME_SIZE];
+    char id[WEIR_ID_TEXT_SIZE];
+    assert(replier->options->is_on && !job->reply_name);
+    const struct attribute correlation = correlation_of(event, id);
+    job->is_correlation_text = correlation.value_is_text;
+    job->reply_name = strdup(name_of_reply(replier, bytes_from(event->name), room));
+    if (!job->reply_name || buffer_append(&job->correlation, correlation.value) != 0) {
+        return lack_memory(replier);
     }
-    if (type) {
-        attributes[count++] =
-            (struct weir_attribute){weir_text(CONTENT_TYPE), weir_text(type), true};
+    return check_outcomes(replier, head_of(job, NULL));
+}
+
+static int produce_reply(struct replier *replier, struct weir *weir, const struct reply_head *reply,
+                         struct weir_bytes data, void *context)
+{
+    struct attribute listed[REPLY_ATTRIBUTES_MAX];
+    struct weir_attribute attributes[REPLY_ATTRIBUTES_MAX];
+    size_t count = list_attributes(replier, reply, listed);
+    for (size_t i = 0; i < count; i++) {
+        attributes[i] = attribute_to(&listed[i]);
     }
     const struct weir_draft draft = {
         .size = sizeof draft,
-        .name = job->reply_name,
-        .data = error ? weir_text(error) : bytes_to(buffer_bytes(&job->output)),
-        .parent = job->id,
+        .name = reply->name,
+        .data = data,
+        .parent = reply->parent,
         .attributes = attributes,
         .attributes_count = count,
     };
     const struct weir_produce_options options = {.size = sizeof options, .context = context};
     int err = weir_produce(weir, &draft, 1, &options, NULL);
+    if (err != 0) {
+        snprintf(replier->reason.text, sizeof replier->reason.text, "%s", weir_reason_text(weir));
+    }
+    return err;
+}
+
+int replier_send(struct replier *replier, struct weir *weir, struct job *job, const char *error,
+                 void *context)
+{
+    assert(job->reply_name);
+    const struct reply_head reply = head_of(job, error);
+    const struct weir_bytes data = error ? weir_text(error) : bytes_to(buffer_bytes(&job->output));
+    int err = check_reply(replier, &reply);
+    if (err == 0) {
+        err = produce_reply(replier, weir, &reply, data, context);
+    }
     buffer_deinit(&job->output);
     return err;
 }

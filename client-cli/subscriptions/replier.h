@@ -3,7 +3,6 @@
 #pragma once
 
 #include "client-cli/subscriptions/job.h"
-#include "proto/base/limits.h"
 
 struct reply_options {
     bool is_on;
@@ -15,10 +14,9 @@ struct reply_options {
 // Set `options` and leave the rest zero.
 struct replier {
     const struct reply_options *options;
-    struct glob *globs[PATTERNS_MAX]; // a reply whose namespace matches would come back as an event
-    size_t globs_count;
+    struct filter *filter;     // of the subscription; NULL: the node has not shown it
     int err;                   // WEIR_ERR_INVALID if the subscription would receive its own replies
-    struct weir_reason reason; // explains `err`
+    struct weir_reason reason; // explains `err`, and the errors of the functions below
 };
 
 void replier_deinit(struct replier *replier);
@@ -27,11 +25,11 @@ void replier_deinit(struct replier *replier);
 void replier_check(struct replier *replier, const struct weir_definition *definition);
 
 // Copies the parts of the event that its reply needs into the job. Returns WEIR_ERR_INVALID if the
-// subscription would receive that reply, or WEIR_ERR_MEMORY; replier->reason explains both.
+// subscription would receive that reply, or WEIR_ERR_MEMORY.
 int replier_prepare(struct replier *replier, const struct weir_event *event,
                     struct job *job) MUST_CHECK;
 
 // Produces the job's output as its reply or, unless `error` is NULL, an error reply. The context of
-// the result is `context`. Returns the outcomes of weir_produce.
-int replier_send(const struct replier *replier, struct weir *weir, struct job *job,
-                 const char *error, void *context) MUST_CHECK;
+// the result is `context`. Returns the outcomes of replier_prepare and of weir_produce.
+int replier_send(struct replier *replier, struct weir *weir, struct job *job, const char *error,
+                 void *context) MUST_CHECK;

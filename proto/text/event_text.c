@@ -7,6 +7,7 @@
 
 #include "proto/model/numbered/numbered.h"
 #include "proto/model/removal/ttl.h"
+#include "proto/model/subscriptions/job_reply.h"
 #include "proto/text/json.h"
 #include "proto/text/parked.h"
 
@@ -128,6 +129,17 @@ static int append_attributes(struct buffer *out, const struct event *event)
         err = err != 0 ? err : append_key(out, event->name, attributes, count, i);
     }
     return err != 0 ? err : json_append(out, "}");
+}
+
+int event_text_append_correlation(struct event_id id, const struct event *job, struct buffer *out)
+{
+    struct attribute attributes[ATTRIBUTES_MAX];
+    size_t count = 0;
+    if (job->attributes.length > 0 && take_attributes(job->attributes, attributes, &count) != 0) {
+        return ERR_CORRUPT;
+    }
+    const struct attribute *found = job_reply_correlation(attributes, count);
+    return found ? append_value(out, job->name, found) : append_id(out, id);
 }
 
 // --- The line ----------------------------------------------------------------------------------

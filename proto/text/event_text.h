@@ -43,3 +43,8 @@ int event_text_begin_timer(struct event_text *text, struct timer_row *timer,
 // EVENT_TEXT_MORE; 0: that was all; ERR_MEMORY: `out` is as it was.
 int event_text_continue(struct event_text *text, struct bytes data, size_t bytes_max,
                         struct buffer *out) MUST_CHECK;
+
+// Appends the correlation of the job's replies (job_reply.h), written as an attribute's value is.
+// ERR_CORRUPT, ERR_MEMORY: `out` may have a part of it.
+int event_text_append_correlation(struct event_id id, const struct event *job,
+                                  struct buffer *out) MUST_CHECK;

@@ -54,6 +54,7 @@ void durable_free(struct durable *durable)
 {
     assert(!durable->hosting);
     durable_drop_prefix(durable);
+    reply_guard_withdraw(&durable->guarded);
     list_remove(&durable->metrics.link);
     subscription_fold_free(durable->fold);
     subscription_fold_free(durable->next_fold);

@@ -40,10 +40,7 @@ void groups_end_refold(struct groups *groups)
         if (event_id_compare(subscription_fold_generation(durable->fold), before) != 0) {
             CODE_PROBE(durable->hosting,
                        "a refold takes back the generation that a coordinator serves");
-            durable_reset_gone(durable);
-            durable_pin_key(durable);
-            durable_sort_by_prefix(durable);
-            follower_note_generation(durable);
+            durable_note_generation(durable);
         }
         if (durable->hosting) {
             host_changed(durable->hosting, NULL);

@@ -120,6 +120,27 @@ static int take_done(struct hosting *hosting, const struct subscription_event *e
     return err == ERR_INVALID ? 0 : err;
 }
 
+static void publish_filter(struct durable *durable)
+{
+    if (event_id_is_none(subscription_fold_generation(durable->fold))) {
+        reply_guard_withdraw(&durable->guarded);
+        return;
+    }
+    struct subscription_definition definition;
+    subscription_fold_definition(durable->fold, &definition);
+    reply_guard_publish(durable->groups->service->node->reply_guard, &durable->guarded,
+                        durable_name(durable), &definition);
+}
+
+void durable_note_generation(struct durable *durable)
+{
+    durable_reset_gone(durable);
+    durable_pin_key(durable);
+    durable_sort_by_prefix(durable);
+    follower_note_generation(durable);
+    publish_filter(durable);
+}
+
 static int take(struct groups *groups, struct durable *durable,
                 const struct subscription_event *event)
 {
@@ -142,10 +163,9 @@ static int take(struct groups *groups, struct durable *durable,
                  "it creates a subscription that already exists");
     }
     if (event_id_compare(subscription_fold_generation(durable->fold), before) != 0) {
-        durable_reset_gone(durable);
-        durable_pin_key(durable);
-        durable_sort_by_prefix(durable);
-        follower_note_generation(durable);
+        durable_note_generation(durable);
+    } else if (!durable->guarded.guard) {
+        publish_filter(durable); // there may have been no memory for it
     }
     if (event->kind == SUBSCRIPTION_CHECKPOINT) {
         follower_note_checkpoint(durable);

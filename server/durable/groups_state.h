@@ -22,6 +22,7 @@
 #include "server/durable/start_judge.h"
 #include "server/session/block_run.h"
 #include "server/session/node.h"
+#include "server/session/reply_guard.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 
@@ -137,6 +138,7 @@ struct durable {
     uint64_t told_serial;                // removals up to this serial need no further notice
     struct durable_metrics metrics;
     struct follower follower;
+    struct guarded_filter guarded;
     struct event_id passed_mark; // an active checkpoint of another node that is not waited for
     struct instant paced_at;     // see group_paced_at
     struct instant rate_set_at;  // zero: before the node started, or never
@@ -367,6 +369,11 @@ void durable_write_tail(struct durable *durable, struct bytes tail, groups_done 
 
 // Answers all changes with ERR_CLOSED. Call it before lag_counts_close.
 void changes_close(struct groups *groups);
+
+// --- groups.c ----------------------------------------------------------------------------------
+
+// Updates all that depends on the definition. Call it after the generation has changed.
+void durable_note_generation(struct durable *durable);
 
 // --- group_keys.c ------------------------------------------------------------------------------
 

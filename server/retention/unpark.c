@@ -8,9 +8,8 @@
 
 #include "proto/model/cluster/format.h"
 #include "proto/model/events/slice.h"
-#include "proto/model/numbered/timer.h"
+#include "proto/model/subscriptions/job_reply.h"
 #include "proto/model/subscriptions/parked_event.h"
-#include "proto/text/replies.h"
 #include "server/retention/retention_state.h"
 
 enum { UNPARKS_MAX = 64, STEP_BYTES = 64 * KIB };
@@ -166,9 +165,8 @@ static void mark_retry(struct original_event *original, bool has_ttl,
                        char id[EVENT_ID_TEXT_LENGTH + 1])
 {
     original_event_mark(original, RETRY_ATTRIBUTE, has_ttl, id);
-    const struct attribute *timer = original_event_find(original, ATTRIBUTE_TIMER);
-    if (!timer || !timer_is_id_text(timer->value)) {
-        original_event_mark(original, REPLIES_CORRELATION, has_ttl, id);
+    if (!job_reply_correlation(original->attributes, original->attributes_count)) {
+        original_event_mark(original, JOB_REPLY_CORRELATION, has_ttl, id);
     }
 }
 

@@ -8,6 +8,7 @@
 
 #include "server/session/access/access.h"
 #include "server/session/access/token_usage.h"
+#include "server/session/reply_guard.h"
 #include "server/session/service.h"
 #include "storage/store.h"
 
@@ -24,7 +25,10 @@ int node_new(const struct node_config *config, struct node **node_out)
     node->store = config->store;
     node->services = calloc(config->services_max, sizeof(struct service *));
     node->tokenless = token_usage_new();
-    if (!node->services || !node->tokenless || node_become(node, config->identity)) {
+    node->reply_guard = reply_guard_new(config->seed);
+    if (!node->services || !node->tokenless || !node->reply_guard ||
+        node_become(node, config->identity)) {
+        reply_guard_free(node->reply_guard);
         token_usage_unref(node->tokenless);
         free(node->services);
         free(node);
@@ -75,6 +79,7 @@ void node_free(struct node *node)
     reported_end_deinit(&node->reported_end);
     buffer_deinit(&node->cluster_alarms);
     access_unref(node->access);
+    reply_guard_free(node->reply_guard);
     token_usage_unref(node->tokenless);
     free(node->services);
     free(node);

@@ -25,6 +25,7 @@
 
 struct access;
 struct mailbox;
+struct reply_guard;
 struct service;
 struct store;
 struct token_usage;
@@ -59,6 +60,7 @@ struct node {
     struct produce_pace pace;
     struct missing_causes causes;
     struct key_claims claims;
+    struct reply_guard *reply_guard;
     bool has_one_replica; // as in node_config
     struct reported_end reported_end;
     struct step_budget step_budget;

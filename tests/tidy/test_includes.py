@@ -123,7 +123,6 @@ TABLE = {
     + ["replication/fitness.h"]  # a node with a forked branch removes nothing
     + ["replication/spread.h"]
     + ["server/durable/progress.h"]  # policies ask what the subscriptions have finished
-    + ["proto/text/replies.h"]  # a retried job keeps the correlation of its replies
     + ["storage/timers_query.h"]  # a removal counts the timers that it takes
     + ["storage/row_lookup.h"],  # a removal asks whether a namespace exists
     "server/cluster": MODEL
@@ -156,6 +155,7 @@ TABLE = {
         "server/session/query/read_age.h",
         "server/session/query/read_guard.h",
         "server/session/readiness.h",
+        "server/session/reply_guard.h",
         "server/session/produce/refusals.h",
         "server/session/service.h",
         "server/session/subscription/kept.h",
@@ -237,8 +237,8 @@ TABLE = {
     + model("subscriptions/parked_event")  # a replay names its progress as the node does
     + model("subscriptions/retry_backoff")  # exec pauses as the coordinator does
     + model("reading/attribute_match", "events/namespace")  # a consumer checks its events
-    + model("numbered/timer")  # a reply has the id of the timer that its job came from
-    + model("reading/glob"),  # exec must not receive its own replies
+    + model("reading/glob")  # a consumer checks its events
+    + model("subscriptions/job_reply"),  # exec replies by the node's rules
     "client-cli/serve": COMMAND + model("removal/ttl"),
     "client-cli/run": COMMAND
     + ["client-cli/subscriptions/"]

@@ -167,7 +167,7 @@ static bool has_more(const struct leasing *leasing)
            leasing->slices.length > 0;
 }
 
-// Writes a piece of one event. The lease takes the place of the end of the event's line.
+// Writes a piece of one event. The correlation and the lease replace the end of its line.
 static void write_event(struct leasing *leasing, struct json_writer *to)
 {
     char lease[LEASE_TEXT_LENGTH + 1];
@@ -181,6 +181,10 @@ static void write_event(struct leasing *leasing, struct json_writer *to)
     }
     leasing->is_inside_event = false;
     to->out->length -= strlen("}\n");
+    json_write(to, ",\"correlation\":");
+    if (to->err == 0) {
+        to->err = event_text_append_correlation(leasing->lease.event, &leasing->event, to->out);
+    }
     lease_format(&leasing->lease, lease);
     json_write(to, ",\"lease\":\"");
     json_write(to, lease);

@@ -16,6 +16,7 @@
 #include "server/frontend/http/routes.h"
 #include "server/frontend/http/sender_check.h"
 #include "server/frontend/http/traceparent.h"
+#include "server/session/reply_guard.h"
 
 // --- The request -------------------------------------------------------------------------------
 
@@ -111,12 +112,29 @@ static int add_timer_part(struct http *http, const struct produce_options *optio
     return err;
 }
 
+static int check_own_reply(struct http *http, const struct produce_options *options,
+                           const struct http_body *body)
+{
+    const struct http_conditions *conditions = http->kept;
+    bool are_numbered = conditions != NULL && conditions->asked.expect != EXPECT_NO_NUMBER;
+    struct reason reason;
+    if (reply_guard_check(http->session, options->subscription, buffer_bytes(&body->events),
+                          are_numbered, &reason) != 0) {
+        http_answer_error(http, WIRE_INVALID_ARGUMENT, bytes_of_text(reason.text));
+        return HTTP_ANSWERED;
+    }
+    return 0;
+}
+
 static int submit_body(struct http *http, const struct produce_options *options,
                        const struct http_body *body, struct instant now)
 {
     struct http_conditions *conditions = http->kept;
     if (body->count == 0 && may_be_empty(options, conditions)) {
         http_answer(http, 200, "application/json", bytes_of_text("{\"id\":null,\"count\":0}\n"));
+        return HTTP_ANSWERED;
+    }
+    if (options->subscription.length > 0 && check_own_reply(http, options, body) != 0) {
         return HTTP_ANSWERED;
     }
     struct event first;

@@ -8,6 +8,7 @@
 
 #include "proto/model/events/namespace.h"
 #include "proto/model/removal/ttl.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "proto/text/parse.h"
 #include "proto/text/timer_time.h"
 #include "server/frontend/http/answer.h"
@@ -308,6 +309,13 @@ static int read_parameters(struct http *http, struct produce_options *options,
     options->reply = http_parameter_find(target, "reply");
     if (parent != NULL && event_id_parse(parent->value, &options->parent, &reason) != 0) {
         return http_answer_problem(http, &HTTP_BAD_PARAMETER, "parent: %s", reason.text);
+    }
+    const struct http_parameter *subscription = http_parameter_find(target, "subscription");
+    if (subscription != NULL) {
+        options->subscription = subscription->value;
+        if (!subscription_name_is_valid(options->subscription, &reason)) {
+            return http_answer_problem(http, &HTTP_BAD_PARAMETER, "subscription: %s", reason.text);
+        }
     }
     int err = http_number_read(http, target, "replicas", 1, REPLICAS_MAX, &options->replicas);
     err = err != 0 ? err : http_strict_flag_read(http, target, "final", &options->is_final);

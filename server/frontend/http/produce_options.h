@@ -37,6 +37,7 @@ struct produce_options {
     struct produce_tag tag;
     bool is_local;                      // the key is
     const struct http_parameter *reply; // NULL if not given
+    struct bytes subscription;          // whose job the events answer; empty if not given
 };
 
 static inline bool produce_options_set_timers(const struct produce_options *options)
