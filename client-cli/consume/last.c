@@ -1,4 +1,6 @@
-// The last events are a subscription that starts N matching events before the end and ends there.
+// The node answers LAST as of one moment, also while trims replace the events. That request has no
+// upper bound, and its answer at most 16 MiB. So --before and larger results take a subscription,
+// and so does an empty result, because the consumer explains why nothing matches.
 
 #include "client-cli/common/ambiguous_id.h"
 #include "client-cli/common/command.h"
@@ -8,7 +10,7 @@
 #include "proto/base/limits.h"
 #include "proto/text/parse.h"
 
-enum { LAST_DEFAULT = 10, REPEATS_MAX = 16 };
+enum { LAST_DEFAULT = 10, NEEDS_SUBSCRIPTION = -1 };
 
 struct options {
     struct consumer_options consumer;
@@ -54,32 +56,72 @@ static const struct syntax last_syntax = {
                  "weir last 100 --output raw"},
 };
 
-struct attempts {
-    unsigned repeats;
-    bool has_event;
-};
-
-// A trim may take the events between the node's choice of the start and its read. The events that
-// replace them lie beyond the end, so only a new subscription finds them.
-static bool keeps_attempt(void *context, struct weir *weir, const struct weir_notice *notice)
+static struct weir_request_options request_of(const struct options *options)
 {
-    (void)weir;
-    struct attempts *attempts = context;
-    attempts->has_event |= notice->kind == WEIR_NOTICE_EVENT;
-    return notice->kind != WEIR_NOTICE_MARK || notice->mark->kind != WEIR_MARK_GONE ||
-           attempts->has_event || attempts->repeats++ >= REPEATS_MAX;
+    struct weir_request_options request = after_options_request(&options->read.after);
+    request.patterns = options->patterns.texts;
+    request.patterns_count = options->patterns.count;
+    return request;
 }
 
-static int print_last(const struct cli *cli, struct consumer_options *consumer)
+// An answer with fewer events than were asked for may have left out the oldest for their size.
+static int check_none_before(const struct cli *cli, const struct options *options,
+                             struct weir *weir, struct weir_id first)
 {
-    struct attempts attempts = {0};
-    consumer->observe = keeps_attempt;
-    consumer->context = &attempts;
-    int status;
-    do {
-        status = consumer_run(cli, consumer);
-    } while (status == CONSUMER_LEFT);
-    consumer->context = NULL;
+    const struct weir_request_options request = request_of(options);
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_neighbor(weir, WEIR_NEIGHBOR_PREVIOUS, first, &request, &ticket);
+    int status = cli_answer(cli, weir, err, ticket, &result);
+    return status != 0 || result->err == WEIR_ERR_NOT_FOUND ? status : NEEDS_SUBSCRIPTION;
+}
+
+// Returns the exit status, or NEEDS_SUBSCRIPTION before it has written anything.
+static int print_answer(const struct cli *cli, const struct options *options, struct weir *weir,
+                        struct output *output)
+{
+    const uint32_t wanted = (uint32_t)options->consumer.subscribe.start_last;
+    const struct weir_request_options request = request_of(options);
+    const struct weir_result *result;
+    uint64_t ticket = 0;
+    int err = weir_last(weir, wanted, &request, &ticket);
+    int status = cli_result(cli, weir, err, ticket, &result);
+    if (status != 0) {
+        return status;
+    }
+    const struct weir_event *event;
+    struct weir_id first = {0};
+    uint32_t count = 0;
+    while ((err = weir_result_event(result, &event)) == 0) {
+        first = count++ == 0 ? event->id : first;
+        if ((err = print_event(output, options->consumer.format, event)) != 0) {
+            break;
+        }
+    }
+    if (err != WEIR_NOTHING) {
+        return output_end(output, err);
+    }
+    if (count < wanted) {
+        status = count == 0 ? NEEDS_SUBSCRIPTION : check_none_before(cli, options, weir, first);
+    }
+    return status != 0 ? status : output_end(output, 0);
+}
+
+static int ask_for_last(const struct cli *cli, struct options *options)
+{
+    struct weir *weir;
+    int status = cli_open(cli, WEIR_RECONNECT_NEVER, 0, &weir);
+    if (status != 0) {
+        return status;
+    }
+    struct output output;
+    output_init(&output, cli->signal);
+    status = read_options_await(&options->read, cli, weir);
+    if (status == 0) {
+        status = print_answer(cli, options, weir, &output);
+    }
+    output_deinit(&output);
+    weir_free(weir);
     return status;
 }
 
@@ -97,7 +139,10 @@ static int run(struct cli *cli, int argc, char **argv)
     options.consumer.read = &options.read;
     int status = ambiguous_id_check(cli, "--before", options.before_text);
     if (status == 0) {
-        status = print_last(cli, &options.consumer);
+        status = options.before_text ? NEEDS_SUBSCRIPTION : ask_for_last(cli, &options);
+    }
+    if (status == NEEDS_SUBSCRIPTION) {
+        status = consumer_run(cli, &options.consumer);
     }
     read_options_deinit(&options.read);
     return status;

@@ -455,7 +455,7 @@ def weir_last_prints_an_event_while_each_append_trims_the_previous_one(folder):
         for attempt in range(40):
             command = [CLI, "-p", str(server.port), "last", "1", "-n", "/one", "-o", "raw"]
             with subprocess.Popen(command, stdout=subprocess.PIPE) as reader:
-                for _ in range(12):  # fewer than the command repeats
+                for _ in range(12):  # fewer than the node repeats a read
                     send(connection, replace)
                     connection.receive(30)
                 printed = reader.communicate(timeout=30)[0]

@@ -265,6 +265,17 @@ def marks_stand_between_the_events(folder):
 
 
 @test
+def last_prints_more_than_one_answer_holds(folder):
+    server = Server(folder)
+    texts = [f"{number:02}".ljust(1_000_000, "x") for number in range(18)]
+    for text in texts:
+        post(server, "/events/large", text)
+    for count in (3, 17, 30):
+        printed = server.weir("last", str(count), "--output", "raw").lines
+        expect(printed == texts[-count:], f"last {count} prints {len(printed)} events")
+
+
+@test
 def options_that_do_not_fit_are_refused(folder):
     server = Server(folder)
     for options, word in (
