@@ -212,11 +212,11 @@ enum append_kind {
     APPEND_SHOW, // makes `shown` visible, and gives up `causes`. STORE_GAP: they do not fit the log
     APPEND_FIND_TAG, // looks `tag` up, and changes nothing
     APPEND_SHUT_OUT, // the same; unless it is found, no attempt up to this one is ever stored
-    APPEND_FOUND,    // a produce that is stored as `first`, `actor`: it only keeps its place
+    APPEND_FOUND,    // a produce that is stored as `first`, `actor`, `events`: only `tag` is new
 };
 
 // The tag of a produce. The results are 0, or:
-// - STORE_REPEATED: `first` and `actor` are those of the attempt that was stored;
+// - STORE_REPEATED: `first`, `actor` and `events` are those of the attempt that was stored;
 // - STORE_OBSOLETE: the lane has seen this attempt or a later one, or other events under this tag;
 // - STORE_FORGOTTEN: it is a repeat, and an earlier attempt may have left the table.
 struct append_tag {
@@ -258,7 +258,7 @@ struct append {
     // CHUNKS, VOTE: includes the causes of the chunks and of the recorded slot; may be NULL
     const struct version_vector *causes;
     const struct version_vector *shown; // SHOW: events that include their other causes
-    struct append_tag tag;              // PRODUCE, SYSTEM (may be none), FIND_TAG, SHUT_OUT
+    struct append_tag tag;              // FIND_TAG, SHUT_OUT; optional: PRODUCE, SYSTEM, FOUND
     uint64_t uptime_ms;                 // of this run, at the submission
     bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events may have a time to live
     uint32_t owner; // the submitter's: whose it is

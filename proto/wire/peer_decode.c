@@ -387,6 +387,10 @@ static void unpack_tag_answer(struct unpack *unpack, uint64_t token, struct peer
     answer->first.actor =
         answer->verdict == TAG_FOUND ? unpack_actor(unpack) : unpack_actor_or_none(unpack);
     answer->first.counter = unpack_counter(unpack, "counter");
+    answer->count = (uint32_t)unpack_uint(unpack, UINT32_MAX, "count");
+    if (answer->verdict == TAG_FOUND && answer->count == 0) {
+        unpack_fail(unpack, ERR_INVALID, "count", "is 0");
+    }
 }
 
 static void unpack_of_tags(struct unpack *unpack, uint64_t id, struct peer_message *message)
@@ -512,7 +516,7 @@ static const struct {
     [PEER_CAUSES - PEER_HELLO] = {"causes", 1},
     [PEER_SHOWN - PEER_HELLO] = {"shown", 2},
     [PEER_TAG - PEER_HELLO] = {"tag", 3},
-    [PEER_TAG_ANSWER - PEER_HELLO] = {"tag answer", 3},
+    [PEER_TAG_ANSWER - PEER_HELLO] = {"tag answer", 4},
 };
 
 // What earlier versions leave out of it. Returns how many elements there are.

@@ -270,6 +270,7 @@ static void pack_of_tags(struct pack *pack, const struct peer_message *message)
         pack_uint(pack, message->tag_answer.verdict);
         pack_uint(pack, message->tag_answer.first.actor);
         pack_uint(pack, message->tag_answer.first.counter);
+        pack_uint(pack, message->tag_answer.count);
         return;
     }
     uint8_t attempt[LANE_ATTEMPT_LENGTH];
@@ -391,8 +392,8 @@ static uint32_t elements_of(enum peer_message_kind kind)
     case PEER_PULL:
     case PEER_CREDIT:
     case PEER_TAG:
-    case PEER_TAG_ANSWER:
         return 3;
+    case PEER_TAG_ANSWER:
     case PEER_FORWARD_END:
     case PEER_LOST:
         return 4;

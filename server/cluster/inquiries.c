@@ -86,6 +86,7 @@ static void note_answer(struct inquiries *inquiries, link_id link,
             if (answer->verdict == TAG_FOUND) {
                 search->inquiry->verdict = TAG_FOUND;
                 search->inquiry->id = answer->first;
+                search->inquiry->count = answer->count;
             } else if (link != 0) {
                 note_doubt(search->inquiry, answer->verdict, witness->actor,
                            answer->verdict == TAG_LATER ? "cannot tell yet"
@@ -156,6 +157,7 @@ void inquiries_appended(struct append *append)
         .token = lookup->token,
         .verdict = verdict_of(append),
         .first = {.counter = append->first, .actor = append->actor},
+        .count = append->events,
     };
     if (lookup->peer) {
         lookup->peer->tags_looked_up--;
@@ -172,8 +174,9 @@ void inquiries_appended(struct append *append)
 void inquiries_take_answer(struct peer *peer, const struct peer_tag_answer *answer)
 {
     peer->tags_asked -= peer->tags_asked > 0;
+    const struct event_id last = {answer->first.counter + answer->count - 1, answer->first.actor};
     if (answer->verdict == TAG_FOUND &&
-        !replica_may_relay(peer->cluster->replica, peer->id, answer->first)) {
+        !replica_may_relay(peer->cluster->replica, peer->id, last)) {
         peer_end(peer, REFUSAL_COUNTER, "a repeat was answered with an impossible counter");
         return;
     }

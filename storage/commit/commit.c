@@ -205,10 +205,6 @@ static int commit_add(struct builder *builder, struct append *append)
 {
     struct store *store = builder->store;
     bool is_cut_off = append->is_pipeline_refused && *append->is_pipeline_refused;
-    if (append->kind == APPEND_FOUND && !is_cut_off) {
-        append->result = STORE_REPEATED;
-        return 0;
-    }
     bool has_tag = append->tag.attempt.first != 0 && !is_cut_off;
     int err = has_tag ? commit_find_tag(store, append) : 0;
     if (err || append->result != 0) {
@@ -225,6 +221,9 @@ static int commit_add(struct builder *builder, struct append *append)
     err = builder_add(builder, append);
     if (err == 0 && has_tag && append->result == 0 && append->kind != APPEND_FIND_TAG) {
         commit_note_tag(store, append);
+    }
+    if (append->kind == APPEND_FOUND) {
+        append->result = STORE_REPEATED;
     }
     return err;
 }

@@ -166,11 +166,15 @@ static int judge_attempt(const struct commit_tags *tags, struct append *append)
         CODE_PROBE(true, "a repeat finds its produce");
         append->first = lane->id.counter;
         append->actor = lane->id.actor;
+        append->events = lane->count;
         return STORE_REPEATED;
     }
     if (lane && (attempt->number <= lane->seen || lane->stored >= attempt->first)) {
         CODE_PROBE(true, "an attempt comes after a later one");
         return STORE_OBSOLETE;
+    }
+    if (append->kind == APPEND_FOUND) { // it needs no lane, and must not revive a forgotten one
+        return !lane && may_have_dropped(tags, &append->tag) ? STORE_REPEATED : 0;
     }
     if (!lane_attempt_is_repeat(attempt) || (lane && lane->has_repeat)) {
         return 0;
@@ -200,9 +204,10 @@ void commit_note_tag(struct store *store, const struct append *append)
     bool is_question = append->kind == APPEND_SHUT_OUT;
     lane.seen = attempt->number;
     lane.time_ms = MAX(lane_table_newest_ms(tags->lanes), time_of(tags, append));
-    lane.has_repeat |= lane_attempt_is_repeat(attempt);
+    lane.has_repeat |= lane_attempt_is_repeat(attempt) && append->kind != APPEND_FOUND;
     if (!is_question) {
         lane.stored = attempt->first;
+        lane.count = append->events;
         lane.digest = append->tag.digest;
         lane.id = (struct event_id){.counter = append->first, .actor = append->actor};
     }

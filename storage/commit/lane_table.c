@@ -205,7 +205,7 @@ uint64_t lane_table_newest_ms(const struct lane_table *table)
 
 // --- Pages -------------------------------------------------------------------------------------
 
-enum { ID_AT = 48, REPEAT_AT = ID_AT + EVENT_ID_KEY_LENGTH };
+enum { ID_AT = 52, REPEAT_AT = ID_AT + EVENT_ID_KEY_LENGTH };
 static_assert(REPEAT_AT + 1 == LANE_LENGTH, "the flag is the last byte");
 
 static void lane_encode(const struct lane_entry *lane, uint8_t out[LANE_LENGTH])
@@ -215,6 +215,7 @@ static void lane_encode(const struct lane_entry *lane, uint8_t out[LANE_LENGTH])
     store_be64(out + 24, lane->stored);
     store_be64(out + 32, lane->digest);
     store_be64(out + 40, lane->time_ms);
+    store_be32(out + 48, lane->count);
     event_id_encode_key(lane->id, out + ID_AT);
     out[REPEAT_AT] = lane->has_repeat;
 }
@@ -226,6 +227,7 @@ static struct lane_entry lane_decode(const uint8_t *encoded)
         .stored = load_be64(encoded + 24),
         .digest = load_be64(encoded + 32),
         .time_ms = load_be64(encoded + 40),
+        .count = load_be32(encoded + 48),
         .id = event_id_decode_key(encoded + ID_AT),
         .has_repeat = encoded[REPEAT_AT] != 0,
     };

@@ -9,7 +9,7 @@ enum {
     LANES_MAX = 65536,                  // of each kind: with and without a repeat
     REPEATED_LANE_KEPT_MS = 10 * 60000, // so long can it shut out a delayed attempt
     LANE_PAGE_SLOTS = 8,
-    LANE_LENGTH = 59,
+    LANE_LENGTH = 63,
     LANE_PAGE_BYTES_MAX = LANE_PAGE_SLOTS * LANE_LENGTH,
 };
 
@@ -20,6 +20,7 @@ struct lane_entry {
     uint64_t digest;    // of that produce
     struct event_id id; // its first event
     uint64_t time_ms;   // of the last attempt; not 0
+    uint32_t count;     // of its events, or of those that have its local key
     bool has_repeat;
 };
 

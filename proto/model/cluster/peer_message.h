@@ -354,6 +354,7 @@ struct peer_tag_answer {
     uint64_t token;
     enum tag_verdict verdict;
     struct event_id first; // FOUND
+    uint32_t count;        // FOUND: of the events, at least 1
 };
 
 struct peer_message {

@@ -1,5 +1,6 @@
 // The members are asked as soon as a repeat arrives, so a whole pipeline needs one round trip. If
-// they cannot settle it, its local key may still show that it is stored.
+// they cannot settle it, its local key may still show that it is stored. That result goes into the
+// produce's lane: a member that lacks the key would store a repeat after later produces.
 
 #include "server/session/produce/earlier_copy.h"
 
@@ -36,6 +37,7 @@ bool earlier_copy_is_possible(const struct session *session, const struct reques
 static void mark_found(struct append *append, struct event_id first, uint32_t count)
 {
     append->kind = APPEND_FOUND;
+    append->needs_space = false;
     append->first = first.counter;
     append->actor = first.actor;
     append->events = count;
@@ -48,7 +50,8 @@ static void members_answered(void *owner, const struct inquiry *inquiry)
     search->inquiry = NULL;
     search->verdict = inquiry->verdict;
     if (inquiry->verdict == TAG_FOUND) {
-        mark_found(queued->append, inquiry->id, queued->append->events);
+        mark_found(queued->append, inquiry->id, inquiry->count);
+        queued->append->tag = (struct append_tag){0}; // the next repeat asks that member again
     } else if (inquiry->verdict != TAG_ABSENT && (search->why = malloc(sizeof *search->why))) {
         *search->why = inquiry->letter.reason;
     }

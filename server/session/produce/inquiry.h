@@ -23,6 +23,7 @@ struct inquiry {
     struct instant arrived; // the tag's age is as of then
     enum tag_verdict verdict;
     struct event_id id; // FOUND: the first event. Without a tag: the event to count
+    uint32_t count;     // FOUND: of the events
 
     // Without a tag: it waits until so many nodes hold the event.
     uint32_t replicas;

@@ -6,11 +6,12 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
 
-enum { FEW_LANES = 12, MINUTE_MS = 60000 };
+enum { FEW_LANES = 12, MINUTE_MS = 60000, KEY_COUNTER = 77, KEY_COUNT = 3 };
 
 static struct log_fixture fixture;
 static uint64_t uptime_ms;
 static uint64_t found_counter;
+static uint32_t found_count;
 
 static void start(uint32_t lanes_max)
 {
@@ -62,13 +63,20 @@ static int submit(enum append_kind kind, struct sent sent)
         append.runs = &run;
         append.runs_count = append.events = 1;
     }
+    if (kind == APPEND_FOUND) {
+        append.first = KEY_COUNTER;
+        append.actor = 2;
+        append.events = KEY_COUNT;
+    }
     int result = fixture_submit(&fixture, &append);
     found_counter = append.first;
+    found_count = append.events;
     return result;
 }
 
 #define PRODUCE(...) submit(APPEND_PRODUCE, (struct sent){__VA_ARGS__})
 #define SHUT_OUT(...) submit(APPEND_SHUT_OUT, (struct sent){__VA_ARGS__})
+#define HAS_KEY(...) submit(APPEND_FOUND, (struct sent){__VA_ARGS__})
 #define FIND(...) submit(APPEND_FIND_TAG, (struct sent){__VA_ARGS__})
 
 static void flood(uint64_t first_lane, uint64_t count)
@@ -105,6 +113,39 @@ START_TEST(a_question_shuts_lower_attempts_out_for_good_and_a_look_does_not)
         ck_assert_int_eq(PRODUCE(.lane = 2, .first = 1, .number = number), STORE_OBSOLETE);
     }
     ck_assert_int_eq(PRODUCE(.lane = 2, .first = 1, .number = 4), 0);
+    finish();
+}
+END_TEST
+
+// Otherwise its repeat is stored by a node that lacks the key, after the client's later produces.
+START_TEST(a_question_finds_a_produce_that_its_local_key_has_settled)
+{
+    start(0);
+    ck_assert_int_eq(HAS_KEY(.lane = 1, .first = 1, .number = 1), STORE_REPEATED);
+    crash_and_start(1);
+    ck_assert_int_eq(SHUT_OUT(.lane = 1, .first = 1, .number = 2), STORE_REPEATED);
+    ck_assert_uint_eq(found_counter, KEY_COUNTER);
+    ck_assert_uint_eq(found_count, KEY_COUNT);
+    finish();
+}
+END_TEST
+
+START_TEST(a_question_shuts_out_an_attempt_whose_local_key_is_known)
+{
+    start(0);
+    ck_assert_int_eq(SHUT_OUT(.lane = 1, .first = 1, .number = 2), 0);
+    ck_assert_int_eq(HAS_KEY(.lane = 1, .first = 1, .number = 1), STORE_OBSOLETE);
+    finish();
+}
+END_TEST
+
+START_TEST(a_local_key_settles_a_forgotten_lane_without_an_entry)
+{
+    start(FEW_LANES);
+    flood(1, FEW_LANES + 1);
+    ck_assert_int_eq(HAS_KEY(.lane = 1, .first = 1, .number = 2), STORE_REPEATED);
+    ck_assert_uint_eq(found_counter, KEY_COUNTER);
+    ck_assert_int_eq(SHUT_OUT(.lane = 1, .first = 3, .number = 4), STORE_FORGOTTEN);
     finish();
 }
 END_TEST
@@ -230,6 +271,9 @@ int main(void)
     Suite *suite = suite_create("log_tags");
     suite_add(suite, every_attempt_finds_the_stored_one_also_after_a_crash);
     suite_add(suite, a_question_shuts_lower_attempts_out_for_good_and_a_look_does_not);
+    suite_add(suite, a_question_finds_a_produce_that_its_local_key_has_settled);
+    suite_add(suite, a_question_shuts_out_an_attempt_whose_local_key_is_known);
+    suite_add(suite, a_local_key_settles_a_forgotten_lane_without_an_entry);
     suite_add(suite, a_dropped_lane_is_unknown_but_a_later_one_is_not);
     suite_add(suite, new_lanes_cannot_drop_one_that_shuts_an_attempt_out);
     suite_add(suite, a_run_without_tags_and_a_copy_forget_everything);

@@ -201,6 +201,7 @@ static void assert_same_of_tags(const struct peer_message *a, const struct peer_
     ck_assert_uint_eq(a->tag_answer.token, b->tag_answer.token);
     ck_assert_int_eq(a->tag_answer.verdict, b->tag_answer.verdict);
     ck_assert_int_eq(event_id_compare(a->tag_answer.first, b->tag_answer.first), 0);
+    ck_assert_uint_eq(a->tag_answer.count, b->tag_answer.count);
 }
 
 static void assert_same_of_writes(const struct peer_message *a, const struct peer_message *b)

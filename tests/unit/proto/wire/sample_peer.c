@@ -301,6 +301,7 @@ static void sample_of_tags(struct sample *sample, struct peer_message *message_o
     if (answer->verdict == TAG_FOUND) {
         answer->first.counter = 1 + number(sample, 60);
         answer->first.actor = (uint16_t)(1 + number(sample, 15));
+        answer->count = (uint32_t)(1 + number(sample, 31));
     }
 }
 

@@ -117,7 +117,7 @@ static const struct {
      {PEER_ANSWER, .answer = {8, ANSWER_REFUSED, .text = TEXT("actor 3 is taken")}}},
     {"peer-tag",
      {PEER_TAG, .tag = {9, {SIXTEEN(0x70), 5, 6}, .age_ms = 1500, .digest = 0x0102030405060708}}},
-    {"peer-tag-answer", {PEER_TAG_ANSWER, .tag_answer = {9, TAG_FOUND, {1043, 1}}}},
+    {"peer-tag-answer", {PEER_TAG_ANSWER, .tag_answer = {9, TAG_FOUND, {1043, 1}, 2}}},
     {"peer-forward", {PEER_FORWARD, .forward = {5, TEXT("\x93\x05\x18\xcd\x80\x00")}}},
     {"peer-forwarded",
      {PEER_FORWARDED, .forward = {5, TEXT("\x94\x4b\x1a\x81\x01\xcd\x04\x12\x03")}}},
