@@ -25,36 +25,30 @@ int own_filter_init(struct own_filter *filter, const struct weir_definition *def
         return reason_set(reason, ERR_LIMIT, "use at most %d patterns and %d attributes",
                           PATTERNS_MAX, ATTRIBUTE_MATCHES_MAX);
     }
+    struct filter_entry entries[PATTERNS_MAX];
     for (size_t i = 0; i < count; i++) {
-        struct glob **glob = &filter->globs[i];
-        int err =
-            i < patterns_count
-                ? glob_compile(bytes_of_text(definition->patterns[i]), glob, reason)
-                : glob_of_name(bytes_of_text(definition->names[i - patterns_count]), glob, reason);
-        if (err) {
-            return err;
-        }
-        filter->globs_count++;
+        bool is_name = i >= patterns_count;
+        const char *text =
+            is_name ? definition->names[i - patterns_count] : definition->patterns[i];
+        entries[i] = (struct filter_entry){.text = bytes_of_text(text), .is_exact = is_name};
     }
+    filter->has_names = count > 0;
     filter->matches_count = matches_of_definition(definition, filter->matches);
-    return 0;
+    const struct filter_conditions conditions = {.attributes = filter->matches,
+                                                 .attributes_count = filter->matches_count};
+    int err = attribute_matches_check(filter->matches, filter->matches_count, reason);
+    return err ? err : filter_new_with(entries, count, &conditions, &filter->compiled, reason);
 }
 
 void own_filter_deinit(struct own_filter *filter)
 {
-    for (size_t i = 0; i < filter->globs_count; i++) {
-        glob_free(filter->globs[i]);
-    }
+    filter_unref(filter->compiled);
     *filter = (struct own_filter){0};
 }
 
 static bool takes_name(const struct own_filter *filter, struct bytes name)
 {
-    bool takes = filter->globs_count == 0;
-    for (size_t i = 0; i < filter->globs_count && !takes; i++) {
-        takes = glob_matches(filter->globs[i], name);
-    }
-    return takes;
+    return !filter->has_names || filter_matches(filter->compiled, name);
 }
 
 const char *own_filter_check_event(const struct own_filter *filter, const struct weir_event *event)
@@ -74,9 +68,8 @@ const char *own_filter_check_event(const struct own_filter *filter, const struct
 
 // --- Judging a subscription --------------------------------------------------------------------
 
-// Replaces the wildcards by the filler, and "**" by two components. The result need not match.
-static struct bytes make_example(const char *pattern, char filler,
-                                 char name[static NAMESPACE_BYTES_MAX])
+struct bytes own_filter_example(const char *pattern, char filler,
+                                char name[static NAMESPACE_BYTES_MAX])
 {
     size_t length = 0;
     for (const char *at = pattern; *at != '\0' && length + 2 <= NAMESPACE_BYTES_MAX; at++) {
@@ -114,7 +107,7 @@ static bool has_other_name(const struct own_filter *filter, const char *pattern)
     bool has_other = false;
     for (const char *filler = "x0"; *filler != '\0' && !has_other; filler++) {
         char text[NAMESPACE_BYTES_MAX];
-        const struct bytes name = make_example(pattern, *filler, text);
+        const struct bytes name = own_filter_example(pattern, *filler, text);
         has_other = namespace_validate(name, &reason) == 0 && glob_matches(glob, name) &&
                     !takes_name(filter, name);
     }

@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
 #include "proto/model/subscriptions/job_reply.h"
 #include "proto/text/replies.h"
@@ -26,8 +25,7 @@ struct reply_head {
 
 void replier_deinit(struct replier *replier)
 {
-    filter_unref(replier->filter);
-    replier->filter = NULL;
+    own_filter_deinit(&replier->filter);
 }
 
 static int refuse_loop(struct replier *replier, const char *name)
@@ -78,7 +76,7 @@ static size_t list_attributes(const struct replier *replier, const struct reply_
 
 static int check_reply(struct replier *replier, const struct reply_head *reply)
 {
-    if (!replier->filter) {
+    if (!replier->filter.compiled) {
         return 0;
     }
     struct attribute attributes[REPLY_ATTRIBUTES_MAX];
@@ -90,7 +88,7 @@ static int check_reply(struct replier *replier, const struct reply_head *reply)
     }
     const struct event event = {.name = bytes_of_text(reply->name),
                                 .attributes = buffer_bytes(&encoded)};
-    bool is_loop = job_reply_is_delivered(replier->filter, &event);
+    bool is_loop = job_reply_is_delivered(replier->filter.compiled, &event);
     buffer_deinit(&encoded);
     return is_loop ? refuse_loop(replier, reply->name) : 0;
 }
@@ -105,59 +103,43 @@ static int check_outcomes(struct replier *replier, struct reply_head reply)
 
 // --- The check at the start --------------------------------------------------------------------
 
-// Tries a job in the pattern, with an x in place of its wildcards.
-static int check_sample(struct replier *replier, struct bytes pattern, struct reply_head reply)
+// Tries a job in this namespace, with the attributes for which the subscription asks.
+static int check_sample(struct replier *replier, struct bytes name)
 {
-    uint8_t name[NAMESPACE_BYTES_MAX];
-    size_t length = 0;
-    for (size_t i = 0; i < pattern.length && length < sizeof name; i++) {
-        const uint8_t *at = &pattern.data[i];
-        if (at[0] != '*' || i + 1 == pattern.length || at[1] != '*') {
-            name[length++] = *at == '*' || *at == '?' ? 'x' : *at;
-        }
-    }
-    if (!replier->options->name && !filter_matches(replier->filter, bytes_of(name, length))) {
+    const struct own_filter *filter = &replier->filter;
+    if (!replier->options->name && !filter_matches(filter->compiled, name)) {
         return 0;
     }
-    char room[NAME_SIZE];
-    reply.name = name_of_reply(replier, bytes_of(name, length), room);
-    return check_outcomes(replier, reply);
-}
-
-// The correlation of a job that has the attributes for which the subscription asks.
-static struct attribute sample_correlation(const struct filter_conditions *conditions)
-{
     struct attribute attributes[ATTRIBUTE_MATCHES_MAX];
-    for (uint32_t i = 0; i < conditions->attributes_count; i++) {
-        const struct attribute_match *match = &conditions->attributes[i];
+    for (uint32_t i = 0; i < filter->matches_count; i++) {
+        const struct attribute_match *match = &filter->matches[i];
         attributes[i] = (struct attribute){.key = match->name, .value = match->value};
     }
-    const struct attribute *found = job_reply_correlation(attributes, conditions->attributes_count);
-    return found ? *found : text_attribute("", "");
+    const struct attribute *found = job_reply_correlation(attributes, filter->matches_count);
+    char room[NAME_SIZE];
+    const struct reply_head reply = {.name = name_of_reply(replier, name, room),
+                                     .correlation = found ? *found : text_attribute("", "")};
+    return check_outcomes(replier, reply);
 }
 
 static int check_definition(struct replier *replier, const struct weir_definition *definition)
 {
-    struct filter_entry entries[PATTERNS_MAX];
-    size_t count = 0;
-    assert(definition->patterns_count + definition->names_count <= PATTERNS_MAX);
-    for (size_t i = 0; i < definition->patterns_count; i++) {
-        entries[count++] = (struct filter_entry){bytes_of_text(definition->patterns[i]), false};
+    struct reason reason;
+    int err = own_filter_init(&replier->filter, definition, &reason);
+    if (err == ERR_MEMORY) {
+        return lack_memory(replier);
     }
-    for (size_t i = 0; i < definition->names_count; i++) {
-        entries[count++] = (struct filter_entry){bytes_of_text(definition->names[i]), true};
+    if (err != 0) {
+        snprintf(replier->reason.text, sizeof replier->reason.text, "%s", reason.text);
+        return WEIR_ERR_INVALID;
     }
-    struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
-    const struct filter_conditions conditions = {
-        .attributes = matches, .attributes_count = matches_of_definition(definition, matches)};
-    struct reason ignored;
-    if (filter_new_with(entries, count, &conditions, &replier->filter, &ignored) != 0) {
-        return lack_memory(replier); // the library or the node has checked the patterns
+    err = check_sample(replier, bytes_of_text("/x"));
+    for (size_t i = 0; err == 0 && i < definition->patterns_count; i++) {
+        char name[NAMESPACE_BYTES_MAX];
+        err = check_sample(replier, own_filter_example(definition->patterns[i], 'x', name));
     }
-    const struct reply_head reply = {.correlation = sample_correlation(&conditions)};
-    int err = check_sample(replier, bytes_of_text("/*"), reply);
-    for (size_t i = 0; err == 0 && i < count; i++) {
-        err = check_sample(replier, entries[i].text, reply);
+    for (size_t i = 0; err == 0 && i < definition->names_count; i++) {
+        err = check_sample(replier, bytes_of_text(definition->names[i]));
     }
     return err;
 }

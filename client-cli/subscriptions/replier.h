@@ -3,6 +3,7 @@
 #pragma once
 
 #include "client-cli/subscriptions/job.h"
+#include "client-cli/subscriptions/own_filter.h"
 
 struct reply_options {
     bool is_on;
@@ -14,7 +15,7 @@ struct reply_options {
 // Set `options` and leave the rest zero.
 struct replier {
     const struct reply_options *options;
-    struct filter *filter;     // of the subscription; NULL: the node has not shown it
+    struct own_filter filter;  // of the subscription, once it is known
     int err;                   // WEIR_ERR_INVALID if the subscription would receive its own replies
     struct weir_reason reason; // explains `err`, and the errors of the functions below
 };

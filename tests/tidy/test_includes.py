@@ -236,8 +236,7 @@ TABLE = {
     "client-cli/subscriptions": COPYING_COMMAND
     + model("subscriptions/parked_event")  # a replay names its progress as the node does
     + model("subscriptions/retry_backoff")  # exec pauses as the coordinator does
-    + model("reading/attribute_match", "events/namespace")  # a consumer checks its events
-    + model("reading/glob")  # a consumer checks its events
+    + model("reading/filter", "events/namespace")  # a consumer checks its events
     + model("subscriptions/job_reply"),  # exec replies by the node's rules
     "client-cli/serve": COMMAND + model("removal/ttl"),
     "client-cli/run": COMMAND

@@ -175,6 +175,11 @@ def exec_refuses_to_receive_its_own_replies(folder):
         ("--reply", "-n", "/in", "-n", "/in/*"),
         ("--reply", "-n", "/**/reply"),
         ("--reply=/in/out", "-n", "/in/*"),
+        ("--reply", "-n", "/in/[0-9]/**"),
+        ("--reply", "--attr", "correlation=7"),
+        ("--reply", "--attr-any", "content-type=a/a", "--attr-any", "content-type=a/b")
+        + ("--reply-type", "a/b"),
+        ("--reply", "--reply-errors", "--attr", "content-type=text/plain; charset=utf-8"),
     ):
         expect_in(work_off(server, *arguments, *UPPER, status=2).stderr, "its own replies")
     expect_equal(server.weir("subscriptions", "list", "--output", "json").lines, [], "created")
@@ -183,10 +188,24 @@ def exec_refuses_to_receive_its_own_replies(folder):
     work_off(server, "--reply=/out", *UPPER)
     work_off(server, "--reply", "-n", "/in/**", "--attr", "kind=job", *UPPER, name="t")
     server.produce("/in/7", "a")  # no sample at the start finds this one
-    patterns = ("-n", "/in/[0-9]/**", "-n", "/in/[0-9]")
+    patterns = ("-n", "/in/*", "-n", "/in/7/*")
     result = work_off(server, "--reply", *patterns, *UPPER, name="u", status=1)
     expect_in(result.stderr, "its own replies", "/in/7/reply")
     expect_equal(server.events("-n", "/in/7/reply"), [])
+
+
+@test
+def exec_judges_a_reply_by_its_real_attributes(folder):
+    server = Server(folder)
+    server.produce("/in", "a", options=("--attr", "content-type=job"))
+    work_off(server, "--reply", "--reply-type", "a/b", "--attr", "content-type=job", *UPPER)
+    expect_equal([event["data"] for event in server.events("-n", "/in/reply")], ["A"])
+    failed = ("--attr", "error=exit status 1")  # only the end of the command shows this loop
+    server.produce("/failed", "b", options=failed)
+    options = ("--reply", "--reply-errors", *failed, "--attempts", "1", "-l", "1")
+    result = server.weir("exec", "--subscription", "t", *options, "--", "false")
+    expect_in(result.stderr, "its own replies", "/failed/reply")
+    expect_equal(server.events("-n", "/failed/reply"), [])
 
 
 @test
