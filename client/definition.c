@@ -107,9 +107,11 @@ static void take_numbers(struct subscription_definition *wanted, const struct we
     wanted->checkpoint_after_ms =
         from->checkpoint_after_ms ? from->checkpoint_after_ms : wanted->checkpoint_after_ms;
     wanted->queue = from->queue ? from->queue : wanted->queue;
+    bool is_none = from->retry_delay_ms == WEIR_NO_RETRY_DELAY;
     wanted->backoff = (struct retry_backoff){
-        .delay_ms = from->retry_delay_ms == WEIR_NO_RETRY_DELAY ? 0 : from->retry_delay_ms,
+        .delay_ms = is_none ? 0 : from->retry_delay_ms,
         .max_ms = from->retry_delay_max_ms,
+        .is_none = is_none,
     };
 }
 
@@ -233,7 +235,7 @@ int definition_write(const struct subscription_definition *from, struct buffer *
         .checkpoint_every = from->checkpoint_every,
         .checkpoint_after_ms = from->checkpoint_after_ms,
         .queue = from->queue,
-        .retry_delay_ms = from->backoff.delay_ms,
+        .retry_delay_ms = from->backoff.is_none ? WEIR_NO_RETRY_DELAY : from->backoff.delay_ms,
         .retry_delay_max_ms = from->backoff.max_ms,
     };
     for (uint32_t i = 0; i < from->attributes_count; i++) {

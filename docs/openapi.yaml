@@ -809,7 +809,8 @@ paths:
         received a new subscription answers 404 for it, also to an ack: repeat the request, or use
         the node that created it.
         An option that a PATCH has set is not compared. The retry delays are compared only if both
-        the request and the subscription have a retry-delay.
+        the request and the subscription name a retry-delay above 0. A subscription without one
+        gets the request's delays, as by a PATCH.
       parameters:
         - $ref: "#/components/parameters/from"
         - $ref: "#/components/parameters/since"
@@ -847,7 +848,7 @@ paths:
           in: query
           description: >-
             The pause after an event's first failure, unless the nack has a delay. It doubles with
-            each further failure. A new subscription has none by default.
+            each further failure. The default is 1s, and 0s means at once.
           schema: {$ref: "#/components/schemas/Duration"}
         - &retry_delay_max
           name: retry-delay-max
@@ -1075,7 +1076,9 @@ paths:
                 required: [events]
                 properties:
                   ack_wait_ms: {type: integer, format: int64}
-                  retry_delay_ms: {type: integer, description: The subscription's; left out if 0.}
+                  retry_delay_ms:
+                    type: integer
+                    description: The subscription's, if it names one above 0.
                   reach: &reach
                     type: integer
                     description: >-
@@ -2098,7 +2101,10 @@ components:
         concurrency: *integer
         attempts: *integer
         ack_wait_ms: *integer
-        retry_delay_ms: *integer
+        retry_delay_ms:
+          type: integer
+          format: int64
+          description: The delay in effect. 0 means at once, as in a Redis group.
         retry_delay_max_ms: *integer
         paused: *boolean
         rate: {type: [string, "null"], examples: [100/1s]}

@@ -8,7 +8,7 @@
 #include "proto/text/parse.h"
 
 enum { TABLE_BYTES_MAX = 48 }; // leaves room for the suffixes of indexes in PostgreSQL's 63
-enum { JOBS_DEFAULT = 8, JOBS_MAX = 16, TIMEOUT_DEFAULT_MS = 30000, RETRY_DELAY_DEFAULT_MS = 1000 };
+enum { JOBS_DEFAULT = 8, JOBS_MAX = 16, TIMEOUT_DEFAULT_MS = 30000 };
 
 #define DAY_MS (UINT64_C(24) * 60 * 60 * 1000)
 #define DEFINITION_OFFSET offsetof(struct connect_arguments, options.webhook.definition)
@@ -25,7 +25,6 @@ void connect_arguments_init(struct connect_arguments *arguments)
     struct definition_options *webhook = &arguments->options.webhook.definition;
     definition_options_init(webhook);
     webhook->definition.key = WEIR_KEY_NAMESPACE;
-    webhook->definition.retry_delay_ms = RETRY_DELAY_DEFAULT_MS;
 }
 
 // --- Both commands -----------------------------------------------------------------------------
@@ -300,15 +299,9 @@ static void complete_definition(struct connect_options *options, struct option_p
     definition->patterns_count = options->patterns.count;
     definition->order = options->order;
     definition->start = options->starts_at_end ? WEIR_START_END : WEIR_START_BEGINNING;
-    if (definition->retry_delay_ms == 0) {
-        definition->retry_delay_ms = WEIR_NO_RETRY_DELAY;
-    }
     struct weir_reason reason = {0};
     if (definition_options_check(options->name, definition, &reason) != 0) {
         option_refuse(parser, "%s", reason.text);
-    }
-    if (!option_value(parser, "retry-delay")) {
-        definition->retry_delay_ms = 0; // an existing subscription may differ from the default
     }
 }
 
@@ -429,10 +422,6 @@ static const struct option_row connect_rows[] = {
      "Send events with the same key one at a time, in order. KEY is namespace, N (the first N "
      "components of the namespace), attribute:NAME, or none (default: namespace)",
      .set = set_group_key, .choices = group_key_choices},
-    {"retry-delay", 0, "DURATION", &tuning_group,
-     "Wait this long before a failed event comes again, twice as long each time (default: 1s)",
-     AS_DURATION(struct connect_arguments, options.webhook.definition.definition.retry_delay_ms, 0,
-                 INT32_MAX)},
     {0},
 };
 

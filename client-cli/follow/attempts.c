@@ -56,5 +56,6 @@ bool attempts_recover(struct attempts *attempts)
 
 uint32_t attempts_pause_ms(uint32_t earlier_failures)
 {
-    return retry_backoff_ms((struct retry_backoff){PAUSE_FIRST_MS, PAUSE_MAX_MS}, earlier_failures);
+    const struct retry_backoff backoff = {.delay_ms = PAUSE_FIRST_MS, .max_ms = PAUSE_MAX_MS};
+    return retry_backoff_ms(backoff, earlier_failures);
 }

@@ -7,8 +7,6 @@
 
 #include <string.h>
 
-#include "proto/model/subscriptions/retry_backoff.h"
-
 #include "client-cli/common/views.h"
 #include "proto/base/bytes.h"
 
@@ -91,6 +89,14 @@ const struct weir_definition *definition_peek(struct weir *weir, const char *nam
     return definition_find(NULL, weir, name, &definition) == 0 ? definition : NULL;
 }
 
+struct retry_backoff definition_backoff(const struct weir_definition *definition)
+{
+    bool is_none = definition->retry_delay_ms == WEIR_NO_RETRY_DELAY;
+    return (struct retry_backoff){.delay_ms = is_none ? 0 : definition->retry_delay_ms,
+                                  .max_ms = definition->retry_delay_max_ms,
+                                  .is_none = is_none};
+}
+
 // --- What differs ------------------------------------------------------------------------------
 
 static bool are_patterns_equal(const struct weir_definition *asked,
@@ -137,7 +143,7 @@ static bool is_key_equal(const struct weir_definition *asked, const struct weir_
 const char *definition_difference(const struct weir_definition *asked,
                                   const struct weir_definition *actual)
 {
-    const struct retry_backoff backoff = {actual->retry_delay_ms, actual->retry_delay_max_ms};
+    const struct retry_backoff backoff = retry_backoff_resolve(definition_backoff(actual), false);
     const struct {
         const char *option;
         uint64_t asked; // 0: not asked for

@@ -3,6 +3,7 @@
 
 #include "client-cli/common/command.h"
 #include "client/weir.h"
+#include "proto/model/subscriptions/retry_backoff.h"
 
 // Finds the subscription's definition, which is valid until the next call of the client, or NULL.
 // Returns 0, or prints the cause and returns the exit status.
@@ -11,6 +12,9 @@ int definition_find(const struct cli *cli, struct weir *weir, const char *name,
 
 // The same, but returns NULL in silence if the connected node cannot answer now.
 const struct weir_definition *definition_peek(struct weir *weir, const char *name);
+
+// Returns the retry delays of a found definition, as they are stored.
+struct retry_backoff definition_backoff(const struct weir_definition *definition);
 
 // The first option whose value is not what the subscription has; NULL: none. Where it starts was
 // decided when it was created, and options that were not given ask for nothing.

@@ -280,7 +280,7 @@ static void mark_no_retry_delay(void *input, const char *text, struct option_par
 
 static const struct option_row backoff_rows[] = {
     {"retry-delay", 0, "DURATION", &tuning_group,
-     "Wait this long before a failed event comes again, twice as long each time (default: 0s)",
+     "Wait this long before a failed event comes again, twice as long each time (default: 1s)",
      AS_DURATION(struct definition_options, definition.retry_delay_ms, 0, INT32_MAX),
      .set = mark_no_retry_delay},
     {"retry-delay-max", 0, "DURATION", &tuning_group,

@@ -65,7 +65,7 @@ struct exec {
     bool has_attached;
     uint32_t ack_wait_ms;  // of the subscription
     uint32_t attempts;     // the same
-    bool has_backoff;      // the same
+    struct retry_backoff backoff; // the same
     struct instant ask_at; // from then on, a failure makes exec ask whether these have changed
     struct instant extend_at;
     struct instant start_at; // not before: commands could not be started
@@ -113,7 +113,7 @@ static void fail(struct exec *exec, const struct job *job, const char *reason)
         .kind = job->is_hopeless ? ACK_PARK : ACK_NOT,
         .place = job->place,
         .id = job->id,
-        .delay_ms = exec_retry_delay_ms(exec->options, exec->has_backoff, job->attempt),
+        .delay_ms = exec_retry_delay_ms(exec->options, exec->backoff, job->attempt),
         .reason = reason,
     };
     job_say_failed(job, exec->options->subscription, exec->attempts, reason);
@@ -401,7 +401,7 @@ static void on_tuning(struct exec *exec, const struct weir_definition *definitio
 {
     exec->ack_wait_ms = definition->ack_wait_ms;
     exec->attempts = definition->attempts;
-    exec->has_backoff = definition->retry_delay_ms > 0;
+    exec->backoff = definition_backoff(definition);
     exec->extend_at = clock_now();
 }
 

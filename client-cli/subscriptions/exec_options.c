@@ -5,11 +5,9 @@
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/option_values.h"
 #include "proto/base/utf8.h"
-#include "proto/model/subscriptions/retry_backoff.h"
 #include "proto/text/parse.h"
 
 enum {
-    RETRY_DELAY_DEFAULT_MS = 1000,
     ACK_WAIT_DEFAULT_MS = 30000,
     ACK_WAIT_BEYOND_TIMEOUT_MS = 10000,
 };
@@ -118,7 +116,7 @@ static const struct option_row rows[] = {
      AS_DURATION(struct exec_options, timeout_ms, 1, INT32_MAX), .is_usual = true},
     {"retry-delay", 0, "DURATION", NULL,
      "Wait this long before trying a failed event again, twice as long each time, up to 5m "
-     "(default: the subscription's retry delay if it has one, else 1s)",
+     "(default: the subscription's retry delay)",
      AS_DURATION(struct exec_options, retry_delay_ms, 0, INT32_MAX)},
     {"park-status", 0, "N", NULL,
      "Park the event at once, without further attempts, if the command exits with N; repeatable",
@@ -180,13 +178,12 @@ struct weir_definition exec_definition(const struct exec_options *options)
     return definition;
 }
 
-uint32_t exec_retry_delay_ms(const struct exec_options *options, bool has_backoff, uint32_t attempt)
+uint32_t exec_retry_delay_ms(const struct exec_options *options, struct retry_backoff backoff,
+                             uint32_t attempt)
 {
-    bool is_given = options->retry_delay_ms != UINT64_MAX;
-    if (!is_given && has_backoff) {
-        return 0;
+    if (options->retry_delay_ms == UINT64_MAX) {
+        return retry_backoff_nack_ms(backoff, attempt - 1);
     }
-    const struct retry_backoff own = {.delay_ms = is_given ? (uint32_t)options->retry_delay_ms
-                                                           : RETRY_DELAY_DEFAULT_MS};
+    const struct retry_backoff own = {.delay_ms = (uint32_t)options->retry_delay_ms};
     return own.delay_ms > 0 ? retry_backoff_ms(own, attempt - 1) : NACK_AT_ONCE_MS;
 }

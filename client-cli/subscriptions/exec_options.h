@@ -5,6 +5,7 @@
 #include "client-cli/subscriptions/definition_options.h"
 #include "client-cli/subscriptions/replier.h"
 #include "client-cli/subscriptions/trial.h"
+#include "proto/model/subscriptions/retry_backoff.h"
 
 enum { EXEC_JOBS_MAX = 1024 };
 
@@ -32,6 +33,6 @@ extern const struct syntax exec_syntax;
 // Returns the definition for a new subscription. Its ack wait is set, by default above --timeout.
 struct weir_definition exec_definition(const struct exec_options *options);
 
-// Returns the delay for weir_nack. `has_backoff`: the subscription has a retry delay.
-uint32_t exec_retry_delay_ms(const struct exec_options *options, bool has_backoff,
+// Returns the delay for weir_nack. `backoff` is the subscription's.
+uint32_t exec_retry_delay_ms(const struct exec_options *options, struct retry_backoff backoff,
                              uint32_t attempt);

@@ -31,6 +31,7 @@ static void take(struct generation *generation, const char *name, const struct w
             .attempts = row->definition->attempts,
             .ack_wait_ms = row->definition->ack_wait_ms,
             .retry_delay_ms = row->definition->retry_delay_ms,
+            .retry_delay_max_ms = row->definition->retry_delay_max_ms,
         };
         generation->has_tuning = true;
         generation->rate_events = row->rate_events;

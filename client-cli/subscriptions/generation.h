@@ -10,7 +10,7 @@ struct generation {
     uint64_t ticket;               // of the question which one holds now; 0: none is open
     bool is_due;                   // it is to be asked
     bool has_tuning;               // the last notice was an answer, and has filled `tuning`
-    struct weir_definition tuning; // only the attempts, the ack wait and the retry delay
+    struct weir_definition tuning; // only the attempts, the ack wait and the retry delays
     bool tells_pause;              // the next answer is to say whether the subscription is paused
     bool watches_pause;
     bool is_paused; // false unless it watches the pause

@@ -142,7 +142,8 @@ static void on_joined(struct group_member *member)
                    "position; `weir subscriptions reset' moves it",
                    member->name);
     }
-    if (member->asked && definition_difference(member->asked, &nothing)) {
+    if (member->asked &&
+        (member->asked->retry_delay_ms != 0 || definition_difference(member->asked, &nothing))) {
         compare(member);
     }
 }

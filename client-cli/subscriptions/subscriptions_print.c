@@ -10,6 +10,7 @@
 #include "client-cli/common/matches.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
+#include "client-cli/subscriptions/definition_found.h"
 #include "proto/text/calendar.h"
 #include "proto/text/rate.h"
 #include "proto/text/subscription_json.h"
@@ -87,14 +88,14 @@ int subscriptions_print_line(struct output *output, const struct weir_subscripti
     return err != 0 ? err : output_text(output, "%s\n", row->is_paused ? " (paused)" : "");
 }
 
-static int print_backoff(struct output *output, const struct weir_definition *definition)
+static int print_backoff(struct output *output, const struct weir_subscription_row *row)
 {
-    const struct retry_backoff backoff = {definition->retry_delay_ms,
-                                          definition->retry_delay_max_ms};
-    if (backoff.delay_ms == 0) {
-        return 0;
-    }
+    const struct retry_backoff backoff =
+        retry_backoff_resolve(definition_backoff(row->definition), row->is_redis_group);
     int err = output_text(output, "\n  retry delay  ");
+    if (backoff.delay_ms == 0) {
+        return err != 0 ? err : output_text(output, "none");
+    }
     err = err != 0 ? err : seconds(output, backoff.delay_ms);
     err = err != 0 ? err : output_text(output, ", doubling up to ");
     return err != 0 ? err : seconds(output, retry_backoff_max_ms(backoff));
@@ -158,7 +159,7 @@ static int print_definition(struct output *output, const struct weir_subscriptio
     }
     err = err != 0 ? err : output_text(output, "\n  ack wait     ");
     err = err != 0 ? err : seconds(output, definition->ack_wait_ms);
-    err = err != 0 ? err : print_backoff(output, definition);
+    err = err != 0 ? err : print_backoff(output, row);
     err = err != 0 ? err : print_pacing(output, row);
     if (definition->is_transient) {
         err = err != 0 ? err : output_text(output, "\n  checkpoints  none: transient");
@@ -295,7 +296,7 @@ static void convert_definition(const struct weir_definition *from,
         .checkpoint_every = from->checkpoint_every,
         .checkpoint_after_ms = from->checkpoint_after_ms,
         .queue = from->queue,
-        .backoff = {from->retry_delay_ms, from->retry_delay_max_ms},
+        .backoff = definition_backoff(from),
     };
     assert(to->entries_count <= PATTERNS_MAX);
     for (size_t i = 0; i < to->entries_count; i++) {
@@ -369,6 +370,7 @@ int subscriptions_print_json(struct output *output, const struct weir_subscripti
         .parked = row->parked,
     };
     convert_definition(row->definition, &converted.definition);
+    converted.definition.is_numbered = row->is_redis_group;
     converted.definition.is_paused = row->is_paused;
     converted.definition.rate_events = row->rate_events;
     converted.definition.rate_period_ms = row->rate_period_ms;

@@ -70,8 +70,8 @@ struct weir_definition {
     // WEIR_START_NUMBER: start at this number of the subscription's only namespace, at most its
     // version + 1. Plain events that follow it there are delivered too.
     uint64_t start_number;
-    // The pause after an event's first failure, which doubles with each further one. 0 or
-    // WEIR_NO_RETRY_DELAY: none.
+    // The pause after an event's first failure, which doubles with each further one. 0: 1 s, but
+    // none in a Redis group. WEIR_NO_RETRY_DELAY: none.
     uint32_t retry_delay_ms;
     uint32_t retry_delay_max_ms; // 0: 5 minutes, or retry_delay_ms if that is longer
     const struct weir_attribute *any_attributes; // as for weir_subscribe; they need format 4
@@ -197,7 +197,7 @@ WEIR_API int weir_ack_up_to(struct weir *weir, uint64_t attachment,
 // (may be NULL; the first 200 bytes are kept) is stored with the event if it is parked. If the
 // connection is lost, an unanswered refusal is repeated only if the attachment has used
 // weir_extend. Otherwise the event is delivered again without this delay. Outcomes as for weir_ack.
-// The delay 0 stands for the subscription's retry delay, if it has one; 1 always means at once.
+// The delay 0 stands for the subscription's retry delay; 1 always means at once.
 WEIR_API int weir_nack(struct weir *weir, uint64_t attachment, struct weir_id id, uint32_t delay_ms,
                        const char *reason) WEIR_MUST_CHECK;
 
@@ -350,6 +350,7 @@ struct weir_subscription_row {
     bool is_paused;
     uint32_t rate_events; // deliveries in each period; 0: no limit
     uint32_t rate_period_ms;
+    bool is_redis_group;
 };
 
 // SUBSCRIPTIONS: takes the next row of a result, like weir_result_event.

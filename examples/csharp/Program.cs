@@ -103,7 +103,7 @@ async Task<int> TailAsync(string cursorFile)
 async Task<int> WorkAsync()
 {
     string[] patterns = ["/orders"];
-    await AskAsync(HttpMethod.Put, "", new { @namespace = patterns, retry_delay = "1s" });
+    await AskAsync(HttpMethod.Put, "", new { @namespace = patterns });
     while (true)
     {
         // If the answer is lost, a repeat with the same `request` gets the same job.

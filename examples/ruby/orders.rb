@@ -116,7 +116,7 @@ def show(line)
 end
 
 def work(cluster)
-  options = { namespace: ['/orders'], retry_delay: '1s' }
+  options = { namespace: ['/orders'] }
   cluster.with_failover { cluster.call(Net::HTTP::Put, '/subscriptions/pack', options.to_json) }
   loop do
     # If the answer is lost, a repeat with the same `request` gets the same job.

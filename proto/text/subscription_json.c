@@ -100,8 +100,10 @@ static void write_definition(struct json_writer *to,
     json_write_format(to, ",\"checkpoint_after_ms\":%" PRIu32 ",\"queue\":%" PRIu32,
                       definition->checkpoint_after_ms, definition->queue);
     json_write_format(to, ",\"transient\":%s", truth_text(definition->is_transient));
+    const struct retry_backoff backoff =
+        retry_backoff_resolve(definition->backoff, definition->is_numbered);
     json_write_format(to, ",\"retry_delay_ms\":%" PRIu32 ",\"retry_delay_max_ms\":%" PRIu32,
-                      definition->backoff.delay_ms, retry_backoff_max_ms(definition->backoff));
+                      backoff.delay_ms, retry_backoff_max_ms(backoff));
     json_write_format(to, ",\"paused\":%s,\"rate\":", truth_text(definition->is_paused));
     if (definition->rate_events > 0) {
         const struct rate_text rate =

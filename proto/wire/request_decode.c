@@ -391,6 +391,7 @@ static bool unpack_definition_option(struct unpack *unpack, enum subscribe_optio
         return true;
     case OPTION_RETRY_DELAY_MS:
         definition->backoff.delay_ms = unpack_u32(unpack, "retry delay");
+        definition->backoff.is_none = definition->backoff.delay_ms == 0;
         return true;
     case OPTION_RETRY_DELAY_MAX_MS:
         definition->backoff.max_ms = unpack_u32(unpack, "longest retry delay");

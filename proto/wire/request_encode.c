@@ -380,7 +380,10 @@ static void group_options(struct options *options, const struct subscription_def
     if (option_begins(options, OPTION_NUMBERED, definition->is_numbered)) {
         pack_bool(options->pack, true);
     }
-    number_option(options, OPTION_RETRY_DELAY_MS, definition->backoff.delay_ms, 0);
+    if (option_begins(options, OPTION_RETRY_DELAY_MS,
+                      definition->backoff.delay_ms > 0 || definition->backoff.is_none)) {
+        pack_uint(options->pack, definition->backoff.delay_ms);
+    }
     number_option(options, OPTION_RETRY_DELAY_MAX_MS, definition->backoff.max_ms, 0);
     if (option_begins(options, OPTION_ATTRIBUTES_ANY, any_count > 0)) {
         pack_attributes(options->pack, definition->attributes, count, true);

@@ -47,9 +47,6 @@ enum {
     ONLY_NODE_TIMEOUT_MS = 60000, // for its greeting; there is no other node to try
 };
 
-// For a new subscription, and for one that was created without a retry delay.
-static const struct retry_backoff DEFAULT_BACKOFF = {.delay_ms = 1000};
-
 struct webhook {
     const struct cli *cli;
     const struct connect_options *options;
@@ -63,7 +60,7 @@ struct webhook {
     struct weir_definition definition; // for a new subscription
     struct weir_attach_options attach;
     uint32_t ack_wait_ms;
-    bool has_backoff;
+    struct retry_backoff backoff;
     bool has_all_places;
     struct instant grow_at; // no spare place is taken earlier
     uint32_t node_outages;  // in a row
@@ -340,8 +337,7 @@ static void on_refusal(struct webhook *webhook, struct delivery *delivery)
     bool parks = status / 100 == 4 && webhook->options->webhook.parks_at[status - 400];
     cli_say("event %s, attempt %" PRIu32 ": %s%s", id, delivery->attempt, reason,
             parks ? "; parking it" : "");
-    uint32_t delay_ms =
-        webhook->has_backoff ? 0 : retry_backoff_ms(DEFAULT_BACKOFF, delivery->attempt - 1);
+    uint32_t delay_ms = retry_backoff_nack_ms(webhook->backoff, delivery->attempt - 1);
     tell_group(webhook, (struct acknowledgement){parks ? ACK_PARK : ACK_NOT, delivery->place,
                                                  delivery->id, delay_ms, reason});
     finish_delivery(webhook, delivery);
@@ -429,8 +425,11 @@ static void show_outage(struct webhook *webhook)
 static void on_tuning(struct webhook *webhook, const struct weir_definition *actual)
 {
     webhook->ack_wait_ms = actual->ack_wait_ms > 0 ? actual->ack_wait_ms : ACK_WAIT_DEFAULT_MS;
-    webhook->has_backoff =
-        actual->retry_delay_ms > 0 || webhook->definition.retry_delay_ms == WEIR_NO_RETRY_DELAY;
+    // The subscription's own retry delay comes before the option.
+    webhook->backoff = definition_backoff(actual);
+    if (actual->retry_delay_ms == 0 && webhook->definition.retry_delay_ms == WEIR_NO_RETRY_DELAY) {
+        webhook->backoff.is_none = true;
+    }
     webhook->extend_at = clock_now();
 }
 
@@ -776,8 +775,8 @@ int webhook_main(const struct cli *cli, const struct connect_options *options)
         .member.wakes.fd = -1,
     };
     webhook.definition.queue = WEBHOOK_QUEUE;
-    if (webhook.definition.retry_delay_ms == 0) {
-        webhook.definition.retry_delay_ms = DEFAULT_BACKOFF.delay_ms;
+    if (webhook.definition.retry_delay_ms == 0) { // so that the coordinator chooses the pauses
+        webhook.definition.retry_delay_ms = RETRY_DELAY_DEFAULT_MS;
     }
     list_init(&webhook.queue.deliveries);
     on_tuning(&webhook, &webhook.definition);

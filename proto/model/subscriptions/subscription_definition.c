@@ -17,7 +17,8 @@ enum {
     FLAG_BACKOFF = 1 << 3,
     FLAG_ANY = 1 << 4,
     FLAG_PACING = 1 << 5,
-    FLAGS_KNOWN = (1 << 6) - 1,
+    FLAG_NO_DELAY = 1 << 6, // only in a node's memory: events and rows carry it elsewhere
+    FLAGS_KNOWN = (1 << 7) - 1,
     DEFAULT_ATTEMPTS = 10,
     DEFAULT_ACK_WAIT_MS = 30000,
     DEFAULT_CHECKPOINT_EVERY = 1000,
@@ -165,7 +166,7 @@ bool subscription_definition_equal(const struct subscription_definition *a,
            a->attempts == b->attempts && a->ack_wait_ms == b->ack_wait_ms &&
            a->checkpoint_every == b->checkpoint_every &&
            a->checkpoint_after_ms == b->checkpoint_after_ms && a->queue == b->queue &&
-           a->backoff.delay_ms == b->backoff.delay_ms &&
+           a->backoff.delay_ms == b->backoff.delay_ms && a->backoff.is_none == b->backoff.is_none &&
            retry_backoff_max_ms(a->backoff) == retry_backoff_max_ms(b->backoff);
 }
 
@@ -218,6 +219,7 @@ static void store_fixed(uint8_t *at, const struct subscription_definition *defin
                      (definition->is_transient ? FLAG_TRANSIENT : 0U) |
                      (definition->is_numbered ? FLAG_NUMBERED : 0U) |
                      (retry_backoff_is_set(definition->backoff) ? FLAG_BACKOFF : 0U) |
+                     (definition->backoff.is_none ? FLAG_NO_DELAY : 0U) |
                      (any_bits(definition) != 0 ? FLAG_ANY : 0U) |
                      (has_pacing(definition) ? FLAG_PACING : 0U);
     store_be16(at, (uint16_t)flags);
@@ -312,6 +314,7 @@ static bool take_fixed(struct bytes *rest, struct subscription_definition *defin
     definition->is_stable_order = flags & FLAG_STABLE_ORDER;
     definition->is_transient = flags & FLAG_TRANSIENT;
     definition->is_numbered = flags & FLAG_NUMBERED;
+    definition->backoff.is_none = flags & FLAG_NO_DELAY;
     definition->key = (enum group_key_kind)at[2];
     definition->key_components = at[3];
     definition->timestamp_min_ms = load_be64(at + 4);
@@ -360,7 +363,8 @@ static bool take_backoff(struct bytes *rest, struct retry_backoff *backoff)
     if (!take(rest, BACKOFF_LENGTH, &taken)) {
         return false;
     }
-    *backoff = (struct retry_backoff){load_be32(taken.data), load_be32(taken.data + 4)};
+    backoff->delay_ms = load_be32(taken.data);
+    backoff->max_ms = load_be32(taken.data + 4);
     return retry_backoff_is_set(*backoff);
 }
 

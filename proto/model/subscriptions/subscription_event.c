@@ -27,11 +27,13 @@ static int append_field(struct bytes field, struct buffer *out)
 
 static int append_extension(const struct subscription_event *event, struct buffer *out)
 {
-    uint8_t extension[EXTENSION_LENGTH];
+    uint8_t extension[EXTENSION_LENGTH + 1];
     store_be32(extension, event->definition.backoff.delay_ms);
     store_be32(extension + 4, event->definition.backoff.max_ms);
     event_id_encode_key(event->origin, extension + 8);
-    return append_field(bytes_of(extension, sizeof extension), out);
+    extension[EXTENSION_LENGTH] = 1; // present only for an explicit delay of 0
+    size_t length = event->definition.backoff.is_none ? sizeof extension : EXTENSION_LENGTH;
+    return append_field(bytes_of(extension, length), out);
 }
 
 // The backoff is stored outside the definition.
@@ -39,7 +41,8 @@ static int append_extension(const struct subscription_event *event, struct buffe
 static int append_made(const struct subscription_event *event, struct buffer *out)
 {
     struct subscription_definition definition = event->definition;
-    bool is_extended = retry_backoff_is_set(definition.backoff) || !event_id_is_none(event->origin);
+    bool is_extended = retry_backoff_is_set(definition.backoff) || definition.backoff.is_none ||
+                       !event_id_is_none(event->origin);
     definition.backoff = (struct retry_backoff){0};
     definition.is_paused = definition.rate_events = definition.rate_period_ms = 0;
     int err = subscription_definition_encode(&definition, out);
@@ -122,8 +125,11 @@ static bool take_start(struct bytes *rest, struct subscription_event *event)
     }
     struct bytes extension;
     if (take_field(rest, &extension) && extension.length >= EXTENSION_LENGTH) {
-        event->definition.backoff =
-            (struct retry_backoff){load_be32(extension.data), load_be32(extension.data + 4)};
+        struct retry_backoff *backoff = &event->definition.backoff;
+        backoff->delay_ms = load_be32(extension.data);
+        backoff->max_ms = load_be32(extension.data + 4);
+        backoff->is_none = backoff->delay_ms == 0 && extension.length > EXTENSION_LENGTH &&
+                           extension.data[EXTENSION_LENGTH] == 1;
         event->origin = event_id_decode_key(extension.data + 8);
     }
     struct bytes end = event->start;
@@ -177,8 +183,8 @@ static bool take_content(struct bytes *rest, struct subscription_event *event)
     case SUBSCRIPTION_RESET:
         return subscription_definition_decode(rest, &event->definition) == 0 &&
                !retry_backoff_is_set(event->definition.backoff) &&
-               event->definition.is_paused == 0 && event->definition.rate_events == 0 &&
-               take_start(rest, event);
+               !event->definition.backoff.is_none && event->definition.is_paused == 0 &&
+               event->definition.rate_events == 0 && take_start(rest, event);
     case SUBSCRIPTION_CHECKPOINT:
         return take_generation(rest, &event->generation) && take_position(rest, &event->position);
     case SUBSCRIPTION_TUNED:

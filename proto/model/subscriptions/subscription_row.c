@@ -7,7 +7,7 @@
 enum { FIXED_LENGTH = 104, CONSUMER_LENGTH = 39 };
 
 // Released clients refuse a definition with an unknown flag, but ignore such a flag of the row.
-enum { FLAG_NUMBERED = 1 << 1 };
+enum { FLAG_NUMBERED = 1 << 1, FLAG_NO_DELAY = 1 << 5 };
 
 // A row cannot grow, so the upper bits of its flags hold the number of delayed events.
 enum { DELAYED_SHIFT = 14, DELAYED_MAX = UINT32_MAX >> DELAYED_SHIFT };
@@ -76,7 +76,8 @@ int subscription_row_append(struct buffer *out, const struct subscription_row *r
     }
     struct subscription_row sent = *row;
     sent.flags |= row->definition.is_numbered ? FLAG_NUMBERED : 0U;
-    sent.definition.is_numbered = false;
+    sent.flags |= row->definition.backoff.is_none ? FLAG_NO_DELAY : 0U;
+    sent.definition.is_numbered = sent.definition.backoff.is_none = false;
     drop_subtree_marks(&sent.definition);
     store_fixed(out->data + out->length, &sent);
     out->length += FIXED_LENGTH;
@@ -137,7 +138,8 @@ int subscription_row_next(struct bytes *rest, struct subscription_row *row_out)
         return ERR_INVALID;
     }
     row.definition.is_numbered = row.flags & FLAG_NUMBERED;
-    row.flags &= ~(uint32_t)FLAG_NUMBERED;
+    row.definition.backoff.is_none = row.flags & FLAG_NO_DELAY;
+    row.flags &= ~(uint32_t)(FLAG_NUMBERED | FLAG_NO_DELAY);
     if (subscription_definition_check(&row.definition, NULL)) {
         return ERR_INVALID;
     }

@@ -7,7 +7,7 @@
 enum subscription_row_flag {
     // The node coordinates it or has asked who does; without it what stands below is 0.
     SUBSCRIPTION_ROW_COORDINATED = 1 << 0,
-    // Bit 1 belongs to the encoding; see subscription_row.c.
+    // Bits 1 and 5 belong to the encoding; see subscription_row.c.
     // The lag is 0, but there may be events that are not done.
     SUBSCRIPTION_ROW_LAG_UNKNOWN = 1 << 2,
     // It has GROUP_OPEN_MAX unfinished events, and reads no further until some are done.

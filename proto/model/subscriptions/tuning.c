@@ -32,6 +32,9 @@ void tuning_apply(const struct tuning *tuning, struct subscription_definition *d
             memcpy((char *)definition + OFFSETS[i], &tuning->values[i], sizeof(uint32_t));
         }
     }
+    if (tuning_has(tuning, TUNING_RETRY_DELAY)) {
+        definition->backoff.is_none = definition->backoff.delay_ms == 0;
+    }
 }
 
 int tuning_check(const struct tuning *tuning, struct reason *reason)

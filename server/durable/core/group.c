@@ -26,6 +26,7 @@ static void configure(struct group *group, const struct subscription_definition 
     group->queue = definition->queue;
     group->ack_wait = duration_ms(definition->ack_wait_ms);
     group->backoff = definition->backoff;
+    group->is_redis_group = definition->is_numbered;
     group->checkpoint_after = duration_ms(definition->checkpoint_after_ms);
     pace_configure(&group->pace, definition);
 }
@@ -136,6 +137,12 @@ static struct duration pause_after(const struct group *group, uint32_t failures)
     return duration_ms(pause_ms > backoff_ms ? pause_ms : backoff_ms);
 }
 
+struct duration pause_after_nack(const struct group *group, uint32_t earlier_failures)
+{
+    struct retry_backoff backoff = retry_backoff_resolve(group->backoff, group->is_redis_group);
+    return duration_ms(retry_backoff_ms(backoff, earlier_failures));
+}
+
 static void shorten_backoffs(struct group *group, struct instant now)
 {
     for (struct tree_node *node = group->delayed.first; node;) {
@@ -144,10 +151,9 @@ static void shorten_backoffs(struct group *group, struct instant now)
         if (segment->backoff_from.ns == INSTANT_NEVER.ns) {
             continue;
         }
-        struct duration pause =
-            segment->ended == ENDED_REFUSED
-                ? duration_ms(retry_backoff_ms(group->backoff, segment->failures - 1))
-                : pause_after(group, segment->failures);
+        struct duration pause = segment->ended == ENDED_REFUSED
+                                    ? pause_after_nack(group, segment->failures - 1)
+                                    : pause_after(group, segment->failures);
         struct instant due = instant_add(segment->backoff_from, pause);
         if (due.ns < segment->due.ns) {
             segment_shorten_delay(group, segment, due, now);

@@ -174,7 +174,7 @@ static struct duration nack_pause(const struct group *group, const struct segmen
                                   struct duration delay)
 {
     if (delay.ns == 0) {
-        return duration_ms(retry_backoff_ms(group->backoff, segment->failures));
+        return pause_after_nack(group, segment->failures);
     }
     return delay.ns == duration_ms(NACK_AT_ONCE_MS).ns ? duration_ms(0) : delay;
 }

@@ -230,12 +230,13 @@ struct pace {
 struct group {
     // what is wanted
     bool has_key;
+    bool is_redis_group;
     uint32_t concurrency;
     uint32_t attempts;
     uint32_t checkpoint_every;
     uint32_t queue;
+    struct retry_backoff backoff; // as stored: its default applies only to a NACK
     struct duration ack_wait;
-    struct retry_backoff backoff;
     struct duration checkpoint_after;
     struct pace pace;
 
@@ -479,6 +480,9 @@ void consumer_spoke(struct group *group, struct consumer *consumer, struct insta
 // What ends now without a word from its consumer. `is_passed_over`: who has answered later events.
 struct ending consumer_ending(const struct group *group, const struct segment *segment,
                               enum segment_end ended, bool is_passed_over, struct instant now);
+
+// Returns the pause after a NACK that names no delay.
+struct duration pause_after_nack(const struct group *group, uint32_t earlier_failures);
 // When group_next_action has something to hand out although nothing else happens.
 struct instant consumers_deadline(const struct group *group);
 

@@ -149,6 +149,7 @@ static void ask_to_settle(struct http *http, enum replay_stage stage, enum settl
         &(struct request){.kind = REQUEST_SETTLE,
                           .settle = {.name = buffer_bytes(&replay->progress),
                                      .which = which,
+                                     .delay_ms = which == SETTLE_NACK ? NACK_AT_ONCE_MS : 0,
                                      .leases = bytes_of(replay->lease, sizeof replay->lease)}});
 }
 

@@ -267,22 +267,61 @@ static void answer_dry_run(struct http *http)
     http_end(http);
 }
 
+// Returns the tuning that gives a subscription without a retry delay the wanted delays.
+static struct tuning missing_delays(struct retry_backoff wanted, const struct subscription_row *row)
+{
+    const struct retry_backoff actual = row->definition.backoff;
+    const struct tuning tuned = {.given = row->flags >> SUBSCRIPTION_ROW_TUNED_SHIFT};
+    struct tuning tuning = {0};
+    if (actual.delay_ms > 0 || tuning_has(&tuned, TUNING_RETRY_DELAY)) {
+        return tuning;
+    }
+    if (wanted.delay_ms > 0 || (wanted.is_none && !actual.is_none)) {
+        tuning_set(&tuning, TUNING_RETRY_DELAY, wanted.delay_ms);
+    }
+    // With a delay, the next PUT compares the maximum too.
+    if ((wanted.delay_ms > 0 || actual.max_ms == 0) && wanted.max_ms != actual.max_ms &&
+        !tuning_has(&tuned, TUNING_RETRY_DELAY_MAX)) {
+        tuning_set(&tuning, TUNING_RETRY_DELAY_MAX, wanted.max_ms);
+    }
+    return tuning;
+}
+
 // An application repeats its PUT at each start. That must still succeed after an operator has
-// changed an option, and if only one of the two sides has a backoff.
-static bool has_definition(const struct managing *managing, const struct subscription_row *row)
+// changed an option, and if only one of the two sides has a retry delay.
+static bool has_definition(const struct managing *managing, const struct subscription_row *row,
+                           struct tuning *missing_out)
 {
     struct subscription_definition wanted;
     struct bytes encoded = buffer_bytes(&managing->definition);
     if (subscription_definition_decode(&encoded, &wanted) != 0) {
         return false;
     }
-    if (wanted.backoff.delay_ms == 0 || row->definition.backoff.delay_ms == 0) {
-        wanted.backoff = row->definition.backoff;
-    }
+    *missing_out = missing_delays(wanted.backoff, row);
+    bool compares_delays = wanted.backoff.delay_ms > 0 && row->definition.backoff.delay_ms > 0;
     const struct tuning tuned =
         tuning_of(&row->definition, row->flags >> SUBSCRIPTION_ROW_TUNED_SHIFT);
     tuning_apply(&tuned, &wanted);
+    if (!compares_delays) {
+        wanted.backoff = row->definition.backoff;
+    }
     return subscription_definition_equal(&wanted, &row->definition);
+}
+
+// From here on, the PUT is answered as a PATCH would be.
+static void continue_as_tuning(struct http *http, const struct tuning *tuning)
+{
+    struct managing *managing = http->kept;
+    const struct request tune = {
+        .kind = REQUEST_SUBSCRIPTIONS,
+        .id = http->request_id,
+        .subscriptions = {.which = SUBSCRIPTIONS_TUNE,
+                          .name = http_name_bytes(&managing->name),
+                          .tuning = *tuning},
+    };
+    managing->asked = managing->waiting = SUBSCRIPTIONS_TUNE;
+    managing->has_existed = false;
+    (void)http_submit_next(http, &tune);
 }
 
 static void take_shown(struct http *http, const struct reply *reply)
@@ -295,11 +334,16 @@ static void take_shown(struct http *http, const struct reply *reply)
         http_answer_error(http, WIRE_INTERNAL, bytes_of_text(TEXT_COORDINATOR_MALFORMED));
         return;
     }
-    if (managing->has_existed && !has_definition(managing, &row)) {
+    struct tuning missing = {0};
+    if (managing->has_existed && !has_definition(managing, &row, &missing)) {
         http_answer_problem(http, &OTHER_OPTIONS,
                             "a subscription of that name exists with other options: GET shows "
                             "them. Use the same or another name. PATCH changes attempts, ack_wait, "
                             "concurrency and the retry delays");
+        return;
+    }
+    if (missing.given != 0) {
+        continue_as_tuning(http, &missing);
         return;
     }
     bool is_new = managing->asked == SUBSCRIPTIONS_CREATE && !managing->has_existed;

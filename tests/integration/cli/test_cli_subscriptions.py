@@ -334,7 +334,7 @@ def acknowledgements_that_are_none_are_said(folder):
 def refused_events_come_again_and_are_parked(folder):
     server = Server(folder)
     bad = server.produce("/a", "bad")[0]
-    consumer = Manual(server, "--attempts", "2")
+    consumer = Manual(server, "--attempts", "2", "--retry-delay", "0s")
     consumer.say(f"nack {consumer.events(1)[0]['id']} no use")
     again = consumer.events(2)[1]
     expect_equal((again["id"], again["attempt"]), (bad, 2), "what comes again")

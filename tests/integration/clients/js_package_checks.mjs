@@ -347,7 +347,7 @@ const checks = {
       }
       const { delay, ...rest } = JSON.parse(init.body);
       delays.push(parseInt(delay));
-      return realFetch(target, { ...init, body: JSON.stringify(rest) });
+      return realFetch(target, { ...init, body: JSON.stringify({ ...rest, delay: "0s" }) });
     };
     for await (const job of weir.work("s")) {
       if (job.attempt === 11) {

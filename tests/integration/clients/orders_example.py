@@ -92,7 +92,7 @@ def a_tail_into_a_closed_pipe_ends_and_skips_nothing(folder: str, start: Start) 
 
 def a_worker_retries_failed_jobs_and_reports_removals(folder: str, start: Start) -> None:
     server = Server(folder)
-    options = json.dumps({"namespace": ["/orders"], "retry_delay": "1s"})
+    options = json.dumps({"namespace": ["/orders"]})
     ask(server, "PUT", "/subscriptions/pack", options, status=201)
     server.produce("/orders", order("removed"))
     server.weir("rm", "--namespace", "/orders", "--yes")

@@ -74,8 +74,8 @@ def delays_a_failed_job_if_its_subscription_does_not(folder: str, package: str) 
     client.ask("subscribe", name="slow", patterns=["/slow"])
 
     client.ask("subscribe", name="plain", patterns=["/plain"])
-    for name in "old", "plain":
-        expect(not shown(node, name).get("retry_delay_ms"), f"{name} has got a delay")
+    delays = [shown(node, name)["retry_delay_ms"] for name in ("old", "plain")]
+    expect_equal(delays, [3600000, 1000])
     node.produce("/plain", "2")
     began = time.monotonic()
     expect_equal(work(client, "plain", fail=1, stop_after=2), [("2", 1), ("2", 2)])

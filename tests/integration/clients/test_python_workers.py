@@ -51,6 +51,7 @@ def recorded_delays():
     def change(request):
         body = json.loads(request.body)
         delays.append(int(body.pop("delay").removesuffix("ms")) / 1000)
+        body["delay"] = "0s"
         return type(request)("POST", "/subscriptions/mail/nack", body=json.dumps(body).encode())
 
     with changed_requests(change):

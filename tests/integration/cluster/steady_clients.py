@@ -44,7 +44,8 @@ def place_subscription(node, coordinator, create):
         name = create(next(numbers))
         answer = post(node, f"{path_of(name)}/next?wait=0s", status=None)  # opens it
         if leases := [job["lease"] for job in answer.json().get("events", [])]:
-            post(node, f"{path_of(name)}/nack", json.dumps({"leases": leases}), status=None)
+            body = json.dumps({"leases": leases, "delay": "0s"})
+            post(node, f"{path_of(name)}/nack", body, status=None)
         return coordinator_of(node, name) == coordinator.number and name
 
     return wait_until(placed, f"node {coordinator.number} coordinates", PATIENCE)

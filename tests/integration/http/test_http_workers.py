@@ -170,7 +170,7 @@ def a_worker_takes_refuses_and_acknowledges(folder):
     expect_equal(take(server, "limit=10&request=r1"), events, "the repeated answer")
     expect_equal(take(server), [], "events for another worker")
     expect_equal(settle(server, "extend", events)["settled"], 3)
-    settle(server, "nack", events[:1])
+    settle(server, "nack", events[:1], delay="0s")
     again = take(server, "wait=10s")
     expect_equal([(event["data"], event["attempt"]) for event in again], [("one", 2)])
     lost = settle(server, "ack", events, 409)
@@ -283,7 +283,7 @@ def a_replay_does_not_succeed_while_another_one_holds_an_event(folder):
     post(server, "/subscriptions/s/replay?limit=1", status=200)
     held = post(server, "/subscriptions/s.replay/next", status=200).json()["events"][0]
     expect_equal(post(server, "/subscriptions/s/replay", status=503).json()["replayed"], 1)
-    post(server, f"/subscriptions/s.replay/nack?lease={held['lease']}", status=200)
+    post(server, f"/subscriptions/s.replay/nack?delay=0s&lease={held['lease']}", status=200)
     expect_equal(post(server, "/subscriptions/s/replay", status=200).json()["replayed"], 1)
 
 

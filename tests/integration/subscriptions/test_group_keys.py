@@ -161,7 +161,7 @@ def a_change_of_coordinator_adds_no_attempt(folder: str) -> None:
         for attempt in (2, 3):
             (job,) = take(second, "wait=10s")
             expect_equal(job["attempt"], attempt)
-            settle(second, "nack", [job])
+            settle(second, "nack", [job], delay="0s")
         wait_for(second, parked=1, lag_events=0)
 
 

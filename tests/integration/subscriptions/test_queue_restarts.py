@@ -45,7 +45,7 @@ class OpenJobs:
         node.produce("/jobs", "delayed", "leased")
         delayed, failed = take(node, "limit=2")
         settle(node, "nack", delayed, "delay=1h")
-        settle(node, "nack", failed)
+        settle(node, "nack", failed, "delay=0s")
         (self.leased,) = take(node, "request=mine")
         call(node, "XGROUP", "CREATE", "q", "g", "0", "MKSTREAM")
         first, second = (call(node, "XADD", "q", "*", "job", job) for job in "ab")
@@ -100,12 +100,12 @@ def retried_jobs_keep_their_leases_and_attempts(folder):
     server.produce("/jobs", "delayed", "failed", "leased")
     for _ in range(2):
         for job in take(server, "limit=3"):
-            settle(server, "nack", job)
+            settle(server, "nack", job, "delay=0s")
     wait_until(lambda: len(server.events("-n", "/$weir/parked/s")) == 3, "all are parked")
     server.weir("subscriptions", "retry", "s")
     delayed, failed, leased = take(server, "limit=3&wait=10s")
     settle(server, "nack", delayed, "delay=1h")
-    settle(server, "nack", failed)
+    settle(server, "nack", failed, "delay=0s")
     settle(server.restart(), "ack", leased)
     again = take(server, "limit=3")
     expect_equal([(job["data"], job["attempt"]) for job in again], [(failed["data"], 2)])

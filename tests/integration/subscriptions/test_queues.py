@@ -85,7 +85,7 @@ def jobs_that_were_given_up_are_parked_although_their_node_stops_first(folder: s
     numbers = [str(number) for number in range(500)]  # a group writes 16 copies at a time
     server.produce_lines("/a", [*numbers, "failed"])
     jobs = take(server, "limit=501")
-    settle(server, "nack", jobs[-1:])
+    settle(server, "nack", jobs[-1:], delay="0s")
     settle(server, "park", jobs[:-1])
     server.restart()
     expect_equal(data_of(take(server, "limit=501&wait=10s")), ["failed"])
@@ -137,7 +137,7 @@ def a_pause_keeps_workers_and_leases_and_survives_a_reset_and_a_restart(folder: 
     expect_equal(server.weir("subscriptions", "set", "s", "--pause").lines, ["paused s"])
     server.produce("/a", "later")
     settle(server, "ack", [held])
-    settle(server, "nack", [failed])
+    settle(server, "nack", [failed], delay="0s")
     expect_equal(take(server, "wait=100ms"), [])
     expect_equal([show(server)[key] for key in ("paused", "consumers", "delivered")], [True, 1, 2])
     expect_equal([follower(server)[key] for key in ("state", "stalled")], ["paused", False])

@@ -105,7 +105,7 @@ def a_retried_job_has_fresh_attempts_and_is_parked_under_its_first_id(folder):
             [job] = take(server, "request=r" + os.urandom(8).hex())
             expect_equal(job["attributes"] or {}, mark, "attributes")
             expect_equal((job["namespace"], job["data"], job["attempt"]), ("/a", "job", attempt))
-            settle(server, "nack", [job], reason="no")
+            settle(server, "nack", [job], reason="no", delay="0s")
         [parked] = wait_until(lambda: stored(server, PARKED), "the parked event")
         expected = {"was": original, "from": "/a", "attempts": "2", "reason": "no", **mark}
         expect_equal((parked["data"], parked["attributes"]), ("job", expected), "the parked copy")
@@ -296,7 +296,7 @@ def an_erased_retry_does_not_hold_back_its_key(folder):
     server.weir("subscriptions", "create", "s", "--attempts", "2", "--group-key", "namespace")
     [erased] = server.produce("/a", "old")
     for _ in range(2):
-        settle(server, "nack", take(server))
+        settle(server, "nack", take(server), delay="0s")
     wait_until(lambda: retry(server), "the retry")
     settle(server, "nack", take(server), delay="1h")
     server.produce("/a", "new")

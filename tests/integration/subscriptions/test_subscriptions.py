@@ -130,7 +130,7 @@ def what_is_refused_comes_again_and_is_parked_in_the_end(folder):
     for attempt in (1, 2):
         event, data, number = consumer.next()
         expect_equal((data, number), (b"bad", attempt))
-        reply = consumer.nack(event, reason="no use")
+        reply = consumer.nack(event, delay_ms=1, reason="no use")
         expect_equal(reply[0], wire.R_ACKED, f"the answer to NACK ({reply})")
     with wire.Connection(server) as connection:
         connection.send(wire.SUBSCRIBE, None, {wire.FILTER: [[0, "/$weir/parked/s"]]})

@@ -36,7 +36,7 @@ def position_leases_and_attempts_survive_a_change(folder: str) -> None:
     server.produce("/a", "done", "failed", "held")
     done, failed, held = take(server, "limit=3")
     settle(server, "ack", [done])
-    settle(server, "nack", [failed])
+    settle(server, "nack", [failed], delay="0s")
     expect_equal(patch(server, attempts=2, concurrency=1)["generation"], made["generation"])
     post(server, "/subscriptions/s/next", status=503)
     patch(server, concurrency=2)
@@ -94,6 +94,92 @@ def the_retry_delay_applies_unless_a_failure_has_its_own(folder: str) -> None:
             expect_equal(take(node), [])
             for attempts in range(20, 30):
                 expect_equal(patch(node, attempts=attempts)["attempts"], attempts)
+
+
+def delays_of(server: Server, name: str = "s") -> list[int]:
+    """Returns the retry delay and its maximum, on which HTTP and the command must agree."""
+    printed = server.weir("subscriptions", "show", name, "-o", "json").json_lines()[0]
+    expect_equal(options_of(printed), options_of(show(server, name)))
+    return options_of(printed)[3:]
+
+
+@test
+def a_failed_job_waits_a_second_by_default_also_across_a_restart(folder: str) -> None:
+    server = Server(folder)
+    create(server, "s", namespace="/a")
+    expect_equal(delays_of(server), [1000, 300000])
+    expect("1.000 s, doubling" in server.weir("subscriptions", "show", "s").stdout, "no delay")
+    server.produce("/a", "job")
+    answer = post(server, "/subscriptions/s/next", status=200).json()
+    expect("retry_delay_ms" not in answer, "packages of 1.3.0 would drop their own delays", answer)
+    began = time.monotonic()
+    settle(server, "nack", answer["events"])
+    server.restart()
+    expect_equal([job["attempt"] for job in take(server, "wait=20s")], [2])
+    expect(time.monotonic() - began > 0.95, "the job came too early")
+
+
+@test
+def a_retry_delay_of_zero_lasts_until_another_one_is_set(folder: str) -> None:
+    server = Server(folder)
+    server.weir("subscriptions", "create", "s", "-n", "/a", "--retry-delay", "0s")
+    server.produce("/a", "job")
+    patch(server, retry_delay_max="1h")
+    server.weir("subscriptions", "reset", "s", "--from", "beginning")
+    server.restart()
+    expect_equal(delays_of(server), [0, HOUR_MS])
+    expect("  retry delay  none" in server.weir("subscriptions", "show", "s").lines, "a delay")
+    settle(server, "nack", take(server))
+    patch(server, retry_delay="30m")
+    expect_equal(delays_of(server), [HOUR_MS // 2, HOUR_MS])
+    settle(server, "nack", take(server))
+    expect_equal(take(server), [])
+    server.weir("subscriptions", "set", "s", "--retry-delay", "0s")
+    expect_equal([job["attempt"] for job in take(server, "wait=10s")], [3])
+    server.weir("exec", "--subscription", "t", "-n", "/b", "--stop-when-empty", "--", "false")
+    patch(server, "t", retry_delay="0s")
+    server.produce("/b", "job")
+    server.weir("exec", "--subscription", "t", "--stop-when-empty", "--", "false")
+    expect_equal(data_of(server.events("-n", "/$weir/parked/t")), ["job"])
+
+
+@test
+def a_redis_group_has_no_retry_delay(folder: str) -> None:
+    server = Server(folder)
+    with Resp(server.port) as redis:
+        redis.call("XGROUP", "CREATE", "key", "group", "$", "MKSTREAM")
+        redis.call("XADD", "key", "*", "job", "a")
+    expect_equal(delays_of(server, "group@key"), [0, 300000])
+    path = "/subscriptions/group@key"
+    for attempt in 1, 2:
+        [job] = post(server, f"{path}/next", status=200).json()["events"]
+        expect_equal(job["attempt"], attempt)
+        post(server, f"{path}/nack?lease={job['lease']}", status=200)
+
+
+@test
+def a_repeated_creation_adds_only_missing_retry_delays(folder: str) -> None:
+    server = Server(folder)
+    minute = {"retry_delay": "1m"}
+    cases: list[tuple[dict[str, str], dict[str, str], list[int]]] = [
+        ({}, minute, [60000, 300000]),
+        ({}, {**minute, "retry_delay_max": "1h"}, [60000, HOUR_MS]),
+        ({}, {"retry_delay_max": "1h"}, [1000, HOUR_MS]),
+        ({}, {"retry_delay": "0s"}, [0, 300000]),
+        ({"retry_delay_max": "1h"}, minute, [60000, 300000]),
+        ({"retry_delay": "0s"}, minute, [60000, 300000]),
+        ({"retry_delay": "0s"}, {}, [0, 300000]),
+        (minute, {"retry_delay": "0s"}, [60000, 300000]),
+    ]
+    for number, (first, later, delays) in enumerate(cases):
+        create(server, f"s{number}", **first)
+        for _ in range(2):
+            expect_equal(options_of(create(server, f"s{number}", 200, **later))[3:], delays)
+    create(server, "s")
+    create(server, "s", 409, attempts=5, retry_delay="1m")
+    expect_equal(delays_of(server), [1000, 300000])
+    patch(server, retry_delay="0s")
+    expect_equal(create(server, "s", 200, retry_delay="1m")["retry_delay_ms"], 0)
 
 
 @slow_test
@@ -154,7 +240,6 @@ def surplus_consumers_stand_by_after_the_concurrency_was_lowered(folder: str) ->
 def an_application_can_repeat_its_creation_after_a_change(folder: str) -> None:
     server = Server(folder)
     create(server, "s", attempts=3)
-    expect_equal(create(server, "s", 200, attempts=3, retry_delay="1s")["retry_delay_ms"], 0)
     create(server, "s", 409, attempts=5)
     patch(server, attempts=5, retry_delay="1h")
     expect_equal(create(server, "s", 200, attempts=3, retry_delay="1s")["attempts"], 5)
@@ -184,7 +269,7 @@ def changes_outlive_resets_restarts_and_restores_but_no_deletion(folder: str) ->
     server.weir("subscriptions", "set", "s", "--retry-delay", "0s")
     expect_equal(show(server)["retry_delay_ms"], 0)
     ask(server, "DELETE", "/subscriptions/s", status=204)
-    expect_equal(options_of(create(server, "s")), [10, 30000, 1024, 0, 300000])
+    expect_equal(options_of(create(server, "s")), [10, 30000, 1024, 1000, 300000])
 
 
 @test
@@ -200,7 +285,7 @@ def changes_and_a_reset_on_separated_nodes_all_count(folder: str) -> None:
         patch(cluster[2], concurrency=4)
         post(cluster[2], "/subscriptions/s/reset?from=end", status=200)
         cluster[1].start()
-        merged = [3, 30000, 4, 0, 300000]
+        merged = [3, 30000, 4, 1000, 300000]
         wait_until(lambda: listed(cluster[1]) == listed(cluster[2]) == merged, "both changes", 30)
 
 

@@ -62,6 +62,9 @@ static void choose_definition(struct ledger *ledger)
     definition->checkpoint_after_ms = between(ledger, 100, 1500);
     definition->queue = chance(ledger, 50) ? between(ledger, 1, 40) : 1000;
     definition->is_transient = chance(ledger, 15);
+    // One in four has the default retry delay, with a maximum that lets the run end.
+    definition->backoff.max_ms = 2000;
+    definition->backoff.is_none = definition->ack_wait_ms % 4 != 0;
     choose_start(ledger);
 }
 

@@ -23,6 +23,7 @@ enum {
     KEEPER_MS = 4000, // for a checkpoint, and some rounds of the keeper
     LONG_WAIT_MS = 3600000,
     LONG_DELAY_MS = 40000, // it outlasts a restart
+    RETRY_DEFAULT_MS = 1000,
     RETRY_MAX_MS = 2500,
 };
 
@@ -150,8 +151,10 @@ static void create(struct queue *queue)
                    queue->has_key ? "group-key=namespace&" : "");
     text_add(&dialogue->request, "checkpoint-every=%u&checkpoint-after=%ums&",
              queue->checkpoint_every, queue->checkpoint_after_ms);
-    text_add(&dialogue->request, "retry-delay=%ums&retry-delay-max=%ums&", queue->retry_delay_ms,
-             RETRY_MAX_MS);
+    if (queue->retry_delay_ms != RETRY_DEFAULT_MS) {
+        text_add(&dialogue->request, "retry-delay=%ums&", queue->retry_delay_ms);
+    }
+    text_add(&dialogue->request, "retry-delay-max=%ums&", RETRY_MAX_MS);
     add_start(queue);
     dialogue_call(dialogue, 201);
     dialogue_spread(dialogue);
@@ -705,6 +708,7 @@ void dialogue_about_queue(struct dialogue *dialogue)
     queue->ack_wait_ms = queue->attempts_max > 0 ? LONG_WAIT_MS : SHORT_WAIT_MS;
     queue->checkpoint_every = 2 + dialogue_below(dialogue, 12);
     queue->checkpoint_after_ms = 50 + dialogue_below(dialogue, 950);
+    queue->retry_delay_ms = queue->checkpoint_after_ms % 2 == 0 ? RETRY_DEFAULT_MS : 0;
     produce(queue);
     create(queue);
     produce(queue);

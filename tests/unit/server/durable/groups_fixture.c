@@ -36,6 +36,7 @@ void definition_begin(struct subscription_definition *definition)
     subscription_definition_init(definition);
     definition->entries[0] = (struct filter_entry){.text = bytes_of_text(EVENTS_SPACE)};
     definition->entries_count = 1;
+    definition->backoff.is_none = true;
 }
 
 void told_done(void *context, int err, const char *text)

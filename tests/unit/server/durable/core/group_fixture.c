@@ -10,6 +10,7 @@ void group_fixture_init(struct group_fixture *fixture)
     fixture->definition.checkpoint_every = 1000000000;
     fixture->definition.checkpoint_after_ms = 1000000000;
     fixture->definition.queue = 1000;
+    fixture->definition.backoff.is_none = true;
 }
 
 void group_fixture_deinit(struct group_fixture *fixture)

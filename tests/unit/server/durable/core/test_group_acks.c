@@ -413,7 +413,7 @@ static void expect_after(int64_t ms, const char *action)
 START_TEST(the_backoff_doubles_up_to_its_maximum)
 {
     static const int64_t PAUSES_MS[] = {100, 200, 350, 350};
-    fixture.definition.backoff = (struct retry_backoff){100, 350};
+    fixture.definition.backoff = (struct retry_backoff){.delay_ms = 100, .max_ms = 350};
     fixture.definition.attempts = 0;
     hand_out_one();
     for (size_t i = 0; i < sizeof PAUSES_MS / sizeof *PAUSES_MS; i++) {
@@ -427,9 +427,33 @@ START_TEST(the_backoff_doubles_up_to_its_maximum)
 }
 END_TEST
 
+START_TEST(the_default_backoff_begins_at_a_second)
+{
+    fixture.definition.backoff = (struct retry_backoff){0};
+    fixture.definition.attempts = 0;
+    hand_out_one();
+    for (int64_t pause_ms = 1000; pause_ms < 2000000; pause_ms *= 2) {
+        nack(&fixture, 1, 1, 1, 1, 0, "");
+        expect_after(pause_ms < 300000 ? pause_ms : 300000, "1<1.1");
+    }
+    nack(&fixture, 1, 1, 1, 1, NACK_AT_ONCE_MS, "");
+    ck_assert_str_eq(group_does(&fixture), "1<1.1#13");
+}
+END_TEST
+
+START_TEST(a_redis_group_has_no_default_backoff)
+{
+    fixture.definition.backoff = (struct retry_backoff){0};
+    fixture.definition.is_numbered = true;
+    hand_out_one();
+    nack(&fixture, 1, 1, 1, 1, 0, "");
+    ck_assert_str_eq(group_does(&fixture), "1<1.1#2");
+}
+END_TEST
+
 START_TEST(silence_that_counts_as_a_failure_gets_the_backoff)
 {
-    fixture.definition.backoff.delay_ms = 200000;
+    fixture.definition.backoff = (struct retry_backoff){.delay_ms = 200000};
     hand_out_one();
     expect_after(30000, "1<1.1#2");
     wait_ms(&fixture, 30000);
@@ -499,6 +523,8 @@ int main(void)
         what_is_given_back_comes_after_what_is_delayed_of_its_key,
         an_event_that_was_claimed_out_of_turn_returns_to_its_place_in_its_key,
         the_backoff_doubles_up_to_its_maximum,
+        the_default_backoff_begins_at_a_second,
+        a_redis_group_has_no_default_backoff,
         silence_that_counts_as_a_failure_gets_the_backoff,
         a_longer_ack_wait_applies_to_events_in_flight,
         a_shorter_ack_wait_applies_only_to_later_consumers,

@@ -324,6 +324,7 @@ static void begin(void)
     definition.concurrency = (uint32_t)between(1, MODEL_CONSUMERS);
     definition.attempts = (uint32_t)below(5);
     definition.ack_wait_ms = (uint32_t)between(500, 5000);
+    definition.backoff.is_none = true;
     definition.checkpoint_every = (uint32_t)between(1, 30);
     definition.checkpoint_after_ms = (uint32_t)between(100, 2000);
     definition.queue = (uint32_t)between(1, 50);
