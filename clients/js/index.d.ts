@@ -274,8 +274,8 @@ export interface SubscriptionSettings {
   /** The most workers that may hold events at once. */
   concurrency?: number;
   /**
-   * A failed job comes again after this time, doubled for each earlier attempt. The default, 0,
-   * leaves the delay to the workers.
+   * A failed job comes again after this time, doubled for each earlier attempt. Default: 1,000.
+   * With 0, it comes again at once.
    */
   retryDelay?: number;
   /** The doubling ends at this delay. Default: 300,000, or `retryDelay` if that is longer. */
@@ -318,8 +318,8 @@ export interface WorkOptions {
   signal?: AbortSignal;
   /**
    * A failed job comes again after this time, doubled for each earlier attempt, plus up to a
-   * quarter at random. Default: 1,000. If neither this nor `retryDelayMax` is given, and the
-   * subscription has a backoff, that applies instead.
+   * quarter at random. Default: 1,000. If neither this nor `retryDelayMax` is given, the
+   * subscription's delays apply instead.
    */
   retryDelay?: number;
   /** The doubling ends at this delay. Default: 300,000. */
@@ -534,6 +534,7 @@ export interface Job extends WeirEvent {
   /**
    * Stores one reply, even if the job is delivered twice. It does not acknowledge the job. Its
    * attribute `correlation` is that of the job, or else the id that the job's producer got.
+   * Throws BadRequest if the job's own subscription would get the reply.
    */
   reply(data?: Data, options?: ReplyOptions): Promise<Produced>;
 }

@@ -5,7 +5,6 @@ import {
   SETTINGS, checkOptions, checkText, duration, settingParameters, subscriptionTarget,
   warnOfMissingZone, withParameters,
 } from "./options.js";
-import { rememberDelays } from "./subscribe.js";
 
 /** @typedef {import("../index.js").Weir} Declared */
 
@@ -132,9 +131,7 @@ export class Managing {
       (value === undefined ? undefined : String(value)));
     const parameters = { ...settingParameters(options), paused, rate };
     const target = withParameters(subscriptionTarget(name), parameters);
-    const changed = await this.#change("PATCH", target, { signal: options.signal }, "call again");
-    rememberDelays(this.#nodes, name, options);
-    return changed;
+    return this.#change("PATCH", target, { signal: options.signal }, "call again");
   }
 
   /** @type {Declared["resetSubscription"]} */

@@ -251,10 +251,6 @@ export class Nodes {
   tags = new Tags();
   /** @type {Map<string, number>} When each node's first unanswered attempt began. */
   #silentSince = new Map();
-  /** @type {Map<string, import("../index.js").WorkOptions>} Those that `subscribe` was given. */
-  retryDelays = new Map();
-  /** @type {Map<string, any>} The JSON of subscriptions; undefined if the node has not told it. */
-  definitions = new Map();
   /** @type {Map<string, {snapshots: any, version: number}>} The last refusal in each namespace. */
   refusedSnapshots = new Map();
   /** @type {Map<string, number>} When each warning may be repeated. */

@@ -100,15 +100,6 @@ export function encodeEvents(events, shared) {
   });
 }
 
-/** @param {Iterable<Data | undefined>} events @param {EventOptions} shared */
-function encodeBatch(events, shared) {
-  const lines = encodeEvents(events, shared);
-  if (lines.length === 0) {
-    throw new RangeError("a batch needs at least one event");
-  }
-  return `${lines.join("\n")}\n`;
-}
-
 /**
  * Returns true for a single event with only data and attributes.
  * @param {Iterable<Data | undefined>} events @param {import("../index.js").ProduceOptions} options
@@ -125,21 +116,22 @@ function isPlain(events, options) {
  * @param {Iterable<Data | undefined>} events
  * @param {import("../index.js").ProduceOptions} options
  * @param {import("./nodes.js").Call} [manner] For the package's own produces, which never share.
+ * @param {string} [subscription] For a reply: the subscription of its job.
  * @returns {Promise<import("../index.js").Produced>}
  */
-export async function produce(nodes, namespace, events, options, manner) {
+export async function produce(nodes, namespace, events, options, manner, subscription) {
   checkOptions(options, "attributes parent ttl expect key local replicas delay at signal");
   checkText(namespace, "the namespace");
   const { expect, replicas, signal } = options, local = Boolean(options.local);
-  const lines = encodeBatch(events, options), body = bytesToSend(lines);
+  const lines = `${encodeEvents(events, options).join("\n")}\n`, body = bytesToSend(lines);
   const timer = timerMembers(options);
   // Without a key, a retry would conflict with its own events, or set a second timer.
   const given = options.key ?? (expect !== undefined || timer.delay || timer.at ? true : undefined);
   const key = given === true ? await randomKey() : given;
   // String() lets the node refuse an `expect` of null or false, which would otherwise be left out.
   const version = expect === undefined ? undefined : String(expect);
-  const target =
-    withParameters("/events", { namespace, expect: version, local, replicas, ...timer });
+  const target = withParameters("/events",
+    { namespace, expect: version, local, replicas, subscription, ...timer });
   const hasTag = key === undefined || local;
   const call =
     { method: "POST", type: JSON_LINES, body, stores: true, hasTag, key, signal, ...manner };

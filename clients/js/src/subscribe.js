@@ -22,20 +22,6 @@ const parametersOf = (row) => settingParameters({
 });
 
 /**
- * Keeps the delays for this client's workers, in case the subscription has none.
- * @param {Nodes} nodes @param {string} name
- * @param {import("../index.js").SubscriptionSettings} settings
- */
-export function rememberDelays(nodes, name, settings) {
-  const known = nodes.retryDelays.get(name);
-  const { retryDelay = known?.retryDelay, retryDelayMax = known?.retryDelayMax } = settings;
-  nodes.retryDelays.delete(name);
-  if (retryDelay || retryDelayMax !== undefined) { // a delay of 0 leaves the choice to the workers
-    nodes.retryDelays.set(name, { retryDelay: retryDelay || undefined, retryDelayMax });
-  }
-}
-
-/**
  * Returns the rate with its period in milliseconds, so that "5/s" equals "5/1s".
  * @param {string} rate
  */
@@ -124,6 +110,4 @@ export async function subscribe(nodes, name, patterns, options) {
     const patch = withParameters(path, Object.fromEntries(changes));
     await nodes.call(patch, { method: "PATCH", signal });
   }
-  rememberDelays(nodes, name, options);
-  nodes.definitions.set(name, row);
 }

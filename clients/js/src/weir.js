@@ -168,8 +168,6 @@ export class Weir extends Managing {
   /** @type {Declared["unsubscribe"]} */
   async unsubscribe(name, options = {}) {
     checkOptions(options, "signal");
-    this.#nodes.retryDelays.delete(name);
-    this.#nodes.definitions.delete(name);
     try {
       await this.#nodes.call(subscriptionTarget(name), { method: "DELETE", ...options });
     } catch (error) {

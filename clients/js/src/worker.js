@@ -8,7 +8,6 @@ import { LeaseLost, Park, WeirError } from "./errors.js";
 import { WeirEvent } from "./event.js";
 import { checkOptions, checkTimeout, duration, subscriptionTarget } from "./options.js";
 import { produce } from "./produce.js";
-import { correlationOf, warnOfOwnReply } from "./replies.js";
 import { Search } from "./search.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
@@ -27,7 +26,11 @@ const DELAY_MS_MAX = 2e9; // with jitter, this stays below the 49 days that a no
  */
 
 /** @param {import("../index.js").WorkOptions} options @returns {Backoff} */
-function backoffOf({ retryDelay = 1000, retryDelayMax = 300000 }) {
+function backoffOf(options) {
+  if (options.retryDelay === undefined && options.retryDelayMax === undefined) {
+    return () => undefined;
+  }
+  const { retryDelay = 1000, retryDelayMax = 300000 } = options;
   const isValid = (/** @type {unknown} */ ms) =>
     typeof ms === "number" && ms >= 0 && ms <= DELAY_MS_MAX;
   if (!isValid(retryDelay) || !isValid(retryDelayMax)) {
@@ -37,17 +40,6 @@ function backoffOf({ retryDelay = 1000, retryDelayMax = 300000 }) {
     const doubled = retryDelay * 2 ** Math.min(attempt - 1, 64);
     return Math.max(retryDelay, Math.min(doubled, retryDelayMax)) * (1 + JITTER * Math.random());
   };
-}
-
-/**
- * Returns the backoff of a worker without options.
- * @param {Nodes} nodes @param {string} name @param {number} [subscriptionDelay] @returns {Backoff}
- */
-function defaultBackoff(nodes, name, subscriptionDelay) {
-  const delays = nodes.retryDelays.get(name);
-  const [retryDelay, retryDelayMax] = [delays?.retryDelay, delays?.retryDelayMax]
-    .map((ms) => ms && Math.min(ms, DELAY_MS_MAX));
-  return subscriptionDelay ? () => undefined : backoffOf({ retryDelay, retryDelayMax });
 }
 
 /**
@@ -203,6 +195,7 @@ class Leases {
 class Job extends WeirEvent {
   #leases;
   #lease;
+  #correlation;
   #backoff;
   #controller = new AbortController();
   #isSettled = false;
@@ -217,6 +210,7 @@ class Job extends WeirEvent {
     leases.held.set(line.lease, this.#controller);
     this.#leases = leases;
     this.#lease = line.lease;
+    this.#correlation = line.correlation; // as the node spelled it, so binary values stay intact
     this.#backoff = backoff;
     /** @type {number} */
     this.attempt = line.attempt;
@@ -281,20 +275,16 @@ class Job extends WeirEvent {
     this.#refuseLateResult();
     const { namespace = `${this.namespace}/reply`, error, once = true, signal } = options;
     const { nodes, subscription, isEndless, isRunning } = this.#leases;
-    const isReply = this.parent && this.namespace.endsWith("/reply");
-    if (namespace === this.namespace || (isReply && !options.namespace)) {
-      throw new TypeError(`${subscription} receives its own replies from ${this.namespace}; ` +
-        "narrow its patterns, or reply in another namespace");
+    if (this.#correlation === undefined) {
+      const message = "the node that gave this job is too old for replies: " +
+        "upgrade weir on all nodes";
+      throw new WeirError(message, { type: "needs_upgrade" });
     }
-    const correlation = correlationOf(this.attributes, this.id);
     const failure = error === undefined ? undefined : { error: String(error) };
-    const attributes = { correlation, ...options.attributes, ...failure };
+    const attributes = { correlation: this.#correlation, ...options.attributes, ...failure };
     const key = once ? `reply-${subscription}-${this.id}` : undefined;
-    const produced = await produce(nodes, namespace, [data],
-      { parent: this.id, attributes, key, signal },
-      { isPatient: true, outwaitsToken: isEndless, outwaits429: isRunning });
-    await warnOfOwnReply(nodes, subscription, namespace, attributes);
-    return produced;
+    return produce(nodes, namespace, [data], { parent: this.id, attributes, key, signal },
+      { isPatient: true, outwaitsToken: isEndless, outwaits429: isRunning }, subscription);
   }
 }
 
@@ -371,8 +361,7 @@ export async function* work(nodes, name, options) {
  * @param {Search} search
  */
 async function* jobsOf(nodes, name, options, search) {
-  const ownBackoff = backoffOf(options);
-  const isDefault = options.retryDelay === undefined && options.retryDelayMax === undefined;
+  const backoff = backoffOf(options);
   let reach;
   while (true) {
     const leases = new Leases(nodes, name, options);
@@ -382,7 +371,6 @@ async function* jobsOf(nodes, name, options, search) {
       return;
     }
     reach = batch.reach;
-    const backoff = isDefault ? defaultBackoff(nodes, name, batch.retry_delay_ms) : ownBackoff;
     /** @type {Job[]} */
     const jobs = batch.events.map((/** @type {any} */ line) => new Job(line, leases, backoff));
     leases.keep(batch.ack_wait_ms);

@@ -48,7 +48,7 @@ from ._subscribing import subscribe
 from ._timers import TimerPages, timer_path
 from ._transacting import Committed, Part, transact
 from ._updating import History, append_decided
-from ._working import AsyncJob, Backoff, Worker, remember_delays, subscription_path
+from ._working import AsyncJob, Backoff, Worker, subscription_path
 
 LAST_ATTEMPTS_MAX = 8
 PARKED_IDS_PER_REQUEST = 200
@@ -461,15 +461,10 @@ class AsyncWeir(Managing):
             for option, value in options.items()
             if value is not None
         }
-        description = await subscribe(self._cluster, name, query, body, update, rate)
-        remember_delays(self._cluster, name, retry_delay, retry_delay_max)
-        self._cluster.definitions[name] = description
-        return description
+        return await subscribe(self._cluster, name, query, body, update, rate)
 
     async def unsubscribe(self, name: str) -> None:
         """Deletes a durable subscription, or raises NotFound."""
-        self._cluster.retry_delays.pop(name, None)
-        self._cluster.definitions.pop(name, None)
         await self._cluster.call(Request("DELETE", subscription_path(name)))
 
     async def retry(self, name: str, ids: Iterable[str] | None = None) -> int:
@@ -515,9 +510,9 @@ class AsyncWeir(Managing):
         It fetches up to `batch` jobs at once, and extends their leases. A job counts as failed if
         the loop moves on or ends without its `ack`, unless its task is cancelled. A failed job
         comes again after `retry_delay`, doubled for each earlier attempt up to `retry_delay_max`.
-        If neither is given, the subscription's backoff applies, or else that of this client's
-        `subscribe`, or else 1 s and 5 minutes. A job that takes longer than `time_limit` has
-        failed, and the rest of its batch goes back. Your code is not interrupted.
+        Given one of them, the other defaults to 1 s or 5 minutes. With neither, the subscription's
+        delays apply. A job that takes longer than `time_limit` has failed, and the rest of its
+        batch goes back. Your code is not interrupted.
         """
         backoff = Backoff(retry_delay, retry_delay_max)
         worker = Worker(self._cluster, name, batch, idle, on_gone, backoff, time_limit)

@@ -50,10 +50,6 @@ class Cluster:
         self.current = nodes[0]
         self.timeout = timeout
         self.is_endless = False  # it serves a processor without `idle`
-        # For each subscription: the retry delay and its maximum that this client has asked for.
-        self.retry_delays: dict[str, tuple[float, float | None]] = {}
-        # For each subscription: its description, or None if the node has not told it.
-        self.definitions: dict[str, dict[str, Any] | None] = {}
         self._warned: set[str] = set()
         # The lanes of tags, newest last: each with its last number, its time and its process.
         self.idle_lanes: list[tuple[str, int, float, int]] = []

@@ -44,10 +44,8 @@ class _Content:
     @property
     def attributes(self) -> dict[str, str | bytes | list[str | bytes]]:
         """A value is bytes if it is not UTF-8, and a list if its key is repeated."""
-        return {
-            key: [_decode(each) for each in value] if isinstance(value, list) else _decode(value)
-            for key, value in (self._fields["attributes"] or {}).items()
-        }
+        found = self._fields["attributes"] or {}
+        return {key: attribute_of(value) for key, value in found.items()}
 
     @property
     def type(self) -> str | None:
@@ -189,6 +187,10 @@ def removal_of(notice: dict[str, Any]) -> Removal:
 
 def _decode(value: str | dict[str, str]) -> str | bytes:
     return value if isinstance(value, str) else base64.b64decode(value["base64"])
+
+
+def attribute_of(value: str | dict[str, str] | list[Any]) -> str | bytes | list[str | bytes]:
+    return [_decode(each) for each in value] if isinstance(value, list) else _decode(value)
 
 
 def name_of(value: str | dict[str, str]) -> str:

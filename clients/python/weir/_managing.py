@@ -9,7 +9,7 @@ from urllib.parse import quote
 from ._cluster import Attempts, Cluster, log
 from ._events import Duration, duration_text, time_text, to_json, warn_of_guess
 from ._http import Request
-from ._working import remember_delays, subscription_path
+from ._working import subscription_path
 
 PAGE_ROWS = 1000
 ERASE_WAIT_SECONDS = 600
@@ -259,9 +259,7 @@ class Managing:
             "rate": rate,
         }
         request = Request("PATCH", subscription_path(name), options)
-        changed = cast(Subscription, await self._change(request, "call again"))
-        remember_delays(self._cluster, name, retry_delay, retry_delay_max)
-        return changed
+        return cast(Subscription, await self._change(request, "call again"))
 
     async def reset_subscription(
         self,

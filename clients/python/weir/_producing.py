@@ -103,6 +103,7 @@ async def store(
     replicas: int | None = None,
     delay: Duration | None = None,
     at: datetime | None = None,
+    subscription: str | None = None,
     is_optional: bool = False,
     token_wait: TokenWait = TokenWait.NONE,
     outwaits_429: bool = False,
@@ -119,6 +120,7 @@ async def store(
         "local": bool(local),
         "ttl": duration_text(ttl),
         "replicas": replicas,
+        "subscription": subscription,
         **timer,
     }
     wait = REPLICAS_SECONDS if replicas else 0

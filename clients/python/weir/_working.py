@@ -19,6 +19,7 @@ from ._events import (
     Duration,
     Event,
     Produced,
+    attribute_of,
     duration_text,
     encode_data,
     removal_of,
@@ -28,7 +29,6 @@ from ._events import (
 from ._http import Request
 from ._producing import store
 from ._reading import OnGone
-from ._replies import correlation_of, would_deliver
 from ._search import Search
 from ._time_limit import TimeLimit, limit_seconds
 
@@ -55,10 +55,10 @@ def _shortened(reason: str | None) -> str | None:
 
 
 class Backoff:
-    """The delays before the further attempts at a job that has failed."""
+    """A worker's own delays between the attempts at a job. Without them, the node decides."""
 
     def __init__(self, first: Duration | None, most: Duration | None) -> None:
-        self.is_default = first is None and most is None
+        self._is_given = first is not None or most is not None
         self._first = RETRY_SECONDS if first is None else seconds_of(first)
         self._most = RETRY_SECONDS_MAX if most is None else seconds_of(most)
         if not all(0 <= each <= DELAY_SECONDS_MAX for each in (self._first, self._most)):
@@ -66,20 +66,11 @@ class Backoff:
                 f"retry_delay and retry_delay_max must be 0 to {DELAY_SECONDS_MAX:,.0f} seconds"
             )
 
-    def seconds_after(self, attempt: int) -> float:
+    def seconds_after(self, attempt: int) -> float | None:
+        if not self._is_given:
+            return None
         doubled = math.ldexp(self._first, min(attempt - 1, 64))
         return max(self._first, min(doubled, self._most)) * random.uniform(1, 1 + JITTER)
-
-
-def remember_delays(
-    cluster: Cluster, name: str, first: Duration | None, most: Duration | None
-) -> None:
-    """Keeps the delays for this client's workers, in case the subscription has none."""
-    known = cluster.retry_delays.pop(name, (0, None))
-    seconds = known[0] if first is None else min(seconds_of(first), DELAY_SECONDS_MAX)
-    longest = known[1] if most is None else min(seconds_of(most), DELAY_SECONDS_MAX)
-    if seconds or longest is not None:
-        cluster.retry_delays[name] = seconds, longest
 
 
 class LeasedEvent(Event):
@@ -123,7 +114,7 @@ class AsyncJob(LeasedEvent):
         Without `delay`, the backoff of `work` or of the subscription applies.
         """
         if delay is None:
-            delay = self._worker.delay_after(self.attempt)
+            delay = self._worker.backoff.seconds_after(self.attempt)
             reason = reason or "it was refused"  # a delay without a reason only postpones the job
         await self._settle("nack", reason=_shortened(reason), delay=duration_text(delay))
 
@@ -145,33 +136,28 @@ class AsyncJob(LeasedEvent):
         Only the first reply to a job is stored, even if the job is delivered again. That needs a
         majority of the nodes. With `once=False`, one node is enough, and each reply is stored.
         Its attribute `correlation` is that of the job, or else the id that the job's producer got.
+        Raises BadRequest if the job's own subscription would get the reply.
         """
         if self._timeout:
             raise self._timeout
-        own = self.attributes
-        is_reply = self.namespace.endswith("/reply") and self.parent and "correlation" in own
-        if namespace == self.namespace or (namespace is None and is_reply):
-            raise ValueError(
-                f"the subscription {self._worker.name} gets the replies in {self.namespace}, so "
-                "it would answer itself for ever: narrow its patterns, or reply elsewhere"
-            )
-        added: dict[str, object] = {"correlation": correlation_of(own, self.id)}
+        if "correlation" not in self._fields:
+            detail = "the node that gave this job is too old for replies: upgrade weir on all nodes"
+            raise WeirError(detail, type="needs_upgrade")
+        added: dict[str, object] = {"correlation": attribute_of(self._fields["correlation"])}
         added.update(attributes or {})
         if error is not None:
             added["error"] = error
-        namespace = namespace or self.namespace + "/reply"
-        produced = await store(
+        return await store(
             self._worker.cluster,
-            namespace,
+            namespace or self.namespace + "/reply",
             encode_data(data),
             attributes=added,
             parent=self.id,
             key=f"reply-{self._worker.name}-{self.id}" if once else None,
+            subscription=self._worker.name,
             token_wait=self._worker.token_wait,
             outwaits_429=True,
         )
-        await self._worker.warn_of_own_reply(namespace, added)
-        return produced
 
 
 class Stopped(Exception):
@@ -205,8 +191,7 @@ class Worker:
     ) -> None:
         self.cluster = cluster
         self.name = name
-        self._backoff = backoff
-        self._subscription_has_backoff = False
+        self.backoff = backoff
         self._batch = batch
         self._idle = None if idle is None else seconds_of(idle)
         self.token_wait = TokenWait.ENDLESS if idle is None else TokenWait.TIMEOUT
@@ -308,33 +293,8 @@ class Worker:
         except WeirError as error:
             log.warning("the jobs of %s come again when their leases end: %s", self.name, error)
 
-    async def warn_of_own_reply(self, namespace: str, attributes: Attributes) -> None:
-        """Asks for the subscription's definition at most once, because it only serves a warning."""
-        cluster, name = self.cluster, self.name
-        if name not in cluster.definitions:
-            cluster.definitions[name] = None
-            attempts = Attempts(cluster, cluster.timeout, is_optional=True)
-            request = Request("GET", subscription_path(name))
-            with contextlib.suppress(WeirError):
-                cluster.definitions[name] = await attempts.call(request)
-        definition = cluster.definitions.get(name)
-        if definition and would_deliver(definition, namespace, attributes):
-            cluster.warn_once(
-                f"the subscription {name} gets its own replies as jobs",
-                f"it matches {namespace}, so narrow its patterns, or reply elsewhere",
-            )
-
-    def delay_after(self, attempt: int) -> float | None:
-        """Returns the seconds until a failed job comes again, or None to let the node decide."""
-        if not self._backoff.is_default:
-            return self._backoff.seconds_after(attempt)
-        if self._subscription_has_backoff:
-            return None
-        first, most = self.cluster.retry_delays.get(self.name, (0, None))
-        return Backoff(first or None, most).seconds_after(attempt)
-
     def _delay(self) -> str | None:
-        return duration_text(self.delay_after(self._attempt))
+        return duration_text(self.backoff.seconds_after(self._attempt))
 
     async def settle(self, verb: str, leases: Sequence[str | None], **options: object) -> None:
         try:
@@ -388,7 +348,6 @@ class Worker:
         self._search.change_node(self._reach)
         answer = await self._poll(self._search.limit_wait(wait))
         self._reach = answer.get("reach")
-        self._subscription_has_backoff = bool(answer.get("retry_delay_ms"))
         self._fetched.extend(answer["events"])
         self._held.update(fields["lease"] for fields in answer["events"])
         if self._fetched and answer["ack_wait_ms"] / 1000 != self._ack_wait:

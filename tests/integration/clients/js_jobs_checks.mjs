@@ -15,8 +15,8 @@ const countWarnings = (part) => warnings.filter((text) => text.includes(part)).l
 const firstParked = async () =>
   (await weir.consume("/$weir/parked/mail", { follow: true, limit: 1 }).toArray())[0];
 
-async function take(act, name = "mail", worker = weir) {
-  for await (const job of worker.work(name, { idle: 10_000 })) {
+async function take(act) {
+  for await (const job of weir.work("mail", { idle: 10_000 })) {
     await act(job);
     return job;
   }
@@ -112,22 +112,6 @@ const checks = {
     await assert.rejects(weir.subscribe("mail", "/mail", { rate: 5 }), { name: "BadRequest" });
   },
 
-  async the_correlation_of_a_reply_is_the_id_that_the_producer_got() {
-    await weir.subscribe("mail", "/mail");
-    for (const options of [{}, { delay: 0 }, { delay: 0, attributes: { correlation: "own" } }]) {
-      const { id } = await weir.produce("/mail", "x", options);
-      const job = await take(answer), reply = await weir.last("/mail/reply");
-      assert.deepEqual([reply.attributes.correlation, reply.parent],
-        [options.attributes ? "own" : id, job.id]);
-    }
-    for (const timer of ["egg", "7", "1.1", "1".repeat(26), "x".repeat(25), ["egg", "tea"]]) {
-      const { id } = await weir.produce("/mail", "x", { attributes: { timer } });
-      await take(answer);
-      assert.equal((await weir.last("/mail/reply")).attributes.correlation, id);
-    }
-    await assert.rejects(weir.request("/a", "x", { timeout: 50 }), /NoReply.*parked/);
-  },
-
   async a_request_takes_only_its_child_and_a_retry_is_found_by_correlation() {
     await weir.subscribe("mail", "/mail");
     const rights = { produce: "/mail", consume: "/mail/reply" };
@@ -139,23 +123,9 @@ const checks = {
     await firstParked();
     assert.equal(await weir.retry("mail"), 1);
     await take(answer);
-    assert.equal((await waiting).name, "NoReply");
+    assert.match(String(await waiting), /NoReply.*parked/);
     const replies = await caller.consume("/mail/reply", { attributes }).toArray();
     assert.deepEqual(replies.map((reply) => reply.text), ["step", "done"]);
-  },
-
-  async a_worker_warns_once_if_it_would_get_its_own_replies() {
-    await weir.subscribe("narrow", "/a/*");
-    await weir.subscribe("filtered", "/a/**", { attributes: { type: "job" } });
-    await weir.subscribe("choosing", "/a/**", { anyAttributes: { type: ["job", "task"] } });
-    await weir.subscribe("wide", "/a/**");
-    await weir.produceBatch("/a/1", ["x", "y"], { attributes: { type: "job" } });
-    for (const name of ["narrow", "filtered", "choosing", "wide"]) {
-      const worker = new Weir(url, { token });
-      await take(answer, name, worker);
-      await take(answer, name, worker);
-      assert.equal(countWarnings("gets its own replies"), Number(name === "wide"), name);
-    }
   },
 
   async each_guess_about_a_time_is_logged_once() {

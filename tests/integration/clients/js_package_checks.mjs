@@ -166,6 +166,7 @@ const checks = {
     assert.throws(() => new client.Append("/a", ["x"], { expect: undefined }), /must be a version/);
     await assert.rejects(weir.produce("/a", "x".repeat(2 << 20)), { type: "too_large" });
     await assert.rejects(weir.produceBatch("/a", "abc"), TypeError);
+    await assert.rejects(weir.produceBatch("/a", []), /BadRequest.*at least one event/);
     await assert.rejects(weir.consume("/**a", { follow: true }).toArray(), client.BadRequest);
     await assert.rejects(weir.work("unknown").next(), client.NotFound);
     await assert.rejects(weir.handle("unknown", () => {}, { concurrency: 2 }), client.NotFound);
@@ -349,7 +350,7 @@ const checks = {
       delays.push(parseInt(delay));
       return realFetch(target, { ...init, body: JSON.stringify({ ...rest, delay: "0s" }) });
     };
-    for await (const job of weir.work("s")) {
+    for await (const job of weir.work("s", { retryDelay: 1000 })) {
       if (job.attempt === 11) {
         break;
       }
@@ -473,22 +474,6 @@ const checks = {
       return init.method === "POST" ? new Response("", { status: 502 }) : realFetch(target, init);
     };
     await assert.rejects(new Weir(url, { timeout: 1000 }).putBlob("x"), /answered 502/);
-  },
-
-  async a_worker_does_not_answer_its_own_replies() {
-    await weir.subscribe("s", "/echo/**");
-    await weir.produce("/echo/1", "x");
-    await assert.rejects(async () => {
-      for await (const job of weir.work("s")) {
-        assert.ok(job.namespace.length < 20);
-        await job.reply("x");
-        await job.ack();
-      }
-    }, /receives its own replies/);
-    for await (const job of weir.work("s")) {
-      await assert.rejects(job.reply("x", { namespace: job.namespace }), /its own replies/);
-      break;
-    }
   },
 
   async blobs_are_continued_repaired_and_stored_once() {
@@ -829,13 +814,12 @@ const checks = {
     await own.next();
     await own.return();
     assert.deepEqual(delays, [undefined, "5000000ms", "0ms"]);
-    const settings = { attempts: 0, concurrency: 7, ackWait: 1500, retryDelay: 0 };
+    const settings = { attempts: 0, concurrency: 7, ackWait: 1500, retryDelay: 1 };
     const { attempts, concurrency, retryDelayMaxMs } = await weir.setSubscription("s", settings);
     assert.deepEqual([attempts, concurrency, retryDelayMaxMs], [0, 7, 2e6]);
     await jobs.next();
     await once(extensions, "sent");
     await jobs.return();
-    assert.ok(parseInt(delays[3], 10) >= 1000);
     await assert.rejects(weir.setSubscription("s", { groupKey: "namespace" }), TypeError);
     await assert.rejects(weir.setSubscription("none", settings), client.NotFound);
   },

@@ -61,25 +61,61 @@ def leaves_a_frozen_node_although_each_call_is_cancelled(folder: str, package: s
 
 
 @scenario
-def delays_a_failed_job_if_its_subscription_does_not(folder: str, package: str) -> None:
+def leaves_the_delay_of_a_failed_job_to_the_node(folder: str, package: str) -> None:
     node = Server(folder)
+    node.produce("/a", "1")
+    with HttpFront(node) as front:
+        client = Client(package, front)
+        client.ask("subscribe", name="a", patterns=["/a"])
+        began = time.monotonic()
+        expect_equal(work(client, "a", fail=1, stop_after=2), [("1", 1), ("1", 2)])
+        expect(time.monotonic() - began >= 0.99, "the second attempt came at once")
+        [nack] = [each for each in front.requests if each.target.endswith("/nack")]
+    expect(b"delay" not in nack.body, "the package has chosen a delay", nack)
+
+
+@scenario
+def a_reply_has_the_correlation_that_the_node_gave(folder: str, package: str) -> None:
+    node = Server(folder)
+    subscribe(node, "a")
     client = Client(package, node)
-    subscribe(node, "old")
-    client.ask("subscribe", name="old", patterns=["/old"], retry_delay=3600)
-    node.produce("/old", "1")
-    expect_equal(work(client, "old", fail=1, stop_after=1), [("1", 1)])
-    expect_equal(work(client, "old", idle=1.5), [], "jobs during the delay")
+    wanted = [client.ask("produce", namespace="/a", data="x")["id"]]
+    for value in "own é", {"base64": "/wA="}:
+        event = {"namespace": "/a", "data": "x", "attributes": {"correlation": value}}
+        node.weir("produce", "--json", "-", stdin=json.dumps(event))
+        wanted.append(value)
+    wanted.append(client.ask("produce", namespace="/a", data="x", delay=0)["timer"])
+    work(client, "a", reply=True, stop_after=len(wanted))
+    replies = node.events("-n", "/a/reply")
+    found = [(reply["parent"], reply["attributes"]["correlation"]) for reply in replies]
+    expect_equal(found, list(zip([job["id"] for job in node.events("-n", "/a")], wanted)))
 
-    subscribe(node, "slow", "--retry-delay", "10s")
-    client.ask("subscribe", name="slow", patterns=["/slow"])
 
-    client.ask("subscribe", name="plain", patterns=["/plain"])
-    delays = [shown(node, name)["retry_delay_ms"] for name in ("old", "plain")]
-    expect_equal(delays, [3600000, 1000])
-    node.produce("/plain", "2")
-    began = time.monotonic()
-    expect_equal(work(client, "plain", fail=1, stop_after=2), [("2", 1), ("2", 2)])
-    expect(time.monotonic() - began >= 0.99, "the second attempt came at once")
+def refusal_of_reply(client: Client, node: Server) -> dict:
+    """Returns the error of a reply to a job in /a."""
+    node.produce("/a", "x")
+    client.send("work", subscription="a", reply=True, stop_after=1).take("item")
+    line = client.line()
+    expect_equal(texts(node, "/a/reply"), [], "replies")
+    return line
+
+
+@scenario
+def a_reply_that_its_subscription_would_get_is_refused(folder: str, package: str) -> None:
+    node = Server(folder)
+    subscribe(node, "a", "-n", "/a/*")
+    line = refusal_of_reply(Client(package, node), node)
+    expect(line.get("error") == "BadRequest" and "own reply" in line["detail"], "no refusal", line)
+
+
+@scenario
+def a_reply_needs_a_new_node(folder: str, package: str) -> None:
+    node = Server(folder)
+    subscribe(node, "a")
+    with HttpFront(node) as front:
+        front.edit = lambda piece: piece.replace(b'"correlation"', b'"unknown_key"')  # as in 1.3.0
+        line = refusal_of_reply(Client(package, front), node)
+    expect("upgrade" in line.get("detail", ""), "no advice", line)
 
 
 @scenario

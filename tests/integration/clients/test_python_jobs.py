@@ -67,8 +67,8 @@ def raised(kind: type[BaseException], call: Callable[[], object]) -> str:
     raise AssertionError(f"{kind.__name__} was not raised")
 
 
-def take(client: weir.Weir, act: Callable[[weir.Job], object], name: str = "mail") -> weir.Job:
-    with contextlib.closing(client.work(name, idle=10)) as jobs:
+def take(client: weir.Weir, act: Callable[[weir.Job], object]) -> weir.Job:
+    with contextlib.closing(client.work("mail", idle=10)) as jobs:
         act(job := next(jobs))
         return job
 
@@ -267,21 +267,6 @@ def subscribe_takes_a_list_and_a_rate(folder: str) -> None:
 
 
 @test
-def the_correlation_of_a_reply_is_the_id_that_the_producer_got(folder: str) -> None:
-    _, client = start(folder)
-    for options in {}, {"delay": 0}, {"delay": 0, "attributes": {"correlation": "own"}}:
-        produced = client.produce("/mail", **options)
-        job, reply = take(client, answer), client.last("/mail/reply")
-        wanted = "own" if "attributes" in options else produced.id
-        expect_equal((reply.attributes["correlation"], reply.parent), (wanted, job.id))
-    for timer in "egg", "7", "1.1", "1" * 26, "x" * 25, ["egg", "tea"]:
-        produced = client.produce("/mail", attributes={"timer": timer})
-        take(client, answer)
-        expect_equal(client.last("/mail/reply").attributes["correlation"], produced.id, str(timer))
-    expect("parked" in raised(weir.NoReply, lambda: client.request("/a", timeout=0.1)), "no hint")
-
-
-@test
 def a_request_takes_only_its_child_and_a_retry_is_found_by_correlation(folder: str) -> None:
     url = f"http://127.0.0.1:{Server(folder, env={'WEIR_ADMIN_TOKEN': ADMIN}).port}"
     admin = weir.Weir(url, token=ADMIN)
@@ -295,24 +280,9 @@ def a_request_takes_only_its_child_and_a_retry_is_found_by_correlation(folder: s
         admin.produce("/mail/reply", "step", attributes=wanted, parent=step.id)
         wait_until(lambda: admin.retry("mail"), "the retry")
         take(admin, answer)
-        raised(weir.NoReply, waiting.result)
+        expect("parked" in raised(weir.NoReply, waiting.result), "no hint")
     replies = caller.consume("/mail/reply", attributes=wanted)
     expect_equal([reply.text for reply in replies], ["step", "done"])
-
-
-@test
-def a_worker_warns_once_if_it_would_get_its_own_replies(folder: str) -> None:
-    url, client = start(folder)
-    client.subscribe("narrow", "/a/*")
-    client.subscribe("filtered", "/a/**", attributes={"type": "job"})
-    client.subscribe("choosing", "/a/**", any_attributes={"type": ["job", "task"]})
-    client.subscribe("wide", "/a/**")
-    client.produce_batch("/a/1", ["x", "y"], attributes={"type": "job"})
-    for name in "narrow", "filtered", "choosing", "wide":
-        worker = weir.Weir(url)
-        for _ in range(2):
-            take(worker, answer, name)
-        expect_equal(count_logged("gets its own replies"), int(name == "wide"), name)
 
 
 @test

@@ -251,13 +251,6 @@ def mistakes_are_refused(folder):
 
     client.subscribe("loop", "/loop/**")
     raises(weir.Conflict, client.subscribe, "loop", "/other")
-    client.produce("/loop/1")
-    jobs = client.work("loop")
-    first = next(jobs)
-    first.reply()
-    first.ack()
-    raises(ValueError, next(jobs).reply)
-    jobs.close()
     client.unsubscribe("loop")
     raises(weir.NotFound, client.unsubscribe, "loop")
 

@@ -77,7 +77,7 @@ def expect_untried(client, texts):
 def every_failure_backs_off_from_the_attempt_of_its_job(folder):
     _, client = start(folder, "a", attempts=0)
     with recorded_delays() as delays:
-        for job in client.work("mail", idle=10):
+        for job in client.work("mail", idle=10, retry_delay=1):
             if job.attempt == 11:
                 break
             if job.attempt % 2:
@@ -93,7 +93,7 @@ def every_failure_backs_off_from_the_attempt_of_its_job(folder):
             next(jobs).nack()
             next(jobs).nack(delay=0)
         expect_delays(delays, [20.48, 30, 0])
-    next(iter(client.work("mail")))
+    next(iter(client.work("mail", retry_delay=60)))
     expect_equal(list(client.work("mail", idle=0.2)), [], "jobs during the delay")
     for delay in (-1, float("nan"), float("inf")):
         with contextlib.suppress(ValueError):
@@ -226,15 +226,12 @@ def the_backoff_of_a_subscription_replaces_only_the_default(folder):
 
 @test
 def a_running_worker_follows_a_changed_subscription(folder):
-    _, client = start(folder, "a", "b", "c", ack_wait=3000, retry_delay=60)
+    _, client = start(folder, "a", "b", "c", ack_wait=3000)
     with contextlib.closing(client.work("mail")) as jobs:
         held = next(jobs)
-        shown = client.set_subscription("mail", attempts=0, concurrency=7, retry_delay=0)
+        shown = client.set_subscription("mail", attempts=0, concurrency=7)
         expect_equal([shown[key] for key in ("attempts", "concurrency")], [0, 7])
         held.ack()
-        with recorded_delays() as delays:
-            next(jobs).nack()
-        expect_delays(delays, [1])
         client.set_subscription("mail", ack_wait=timedelta(seconds=2))
         paths = []
         with changed_requests(lambda request: paths.append(request.path) or request):

@@ -1,4 +1,4 @@
-"""An HTTP proxy in front of a node, which records requests, and refuses or delays some."""
+"""An HTTP proxy in front of a node, which records requests, and refuses, delays or changes some."""
 
 import contextlib
 import io
@@ -22,6 +22,7 @@ class Seen:
     method: str
     target: str
     headers: dict[str, str]
+    body: bytes
 
     @property
     def is_produce(self) -> bool:
@@ -45,6 +46,7 @@ class HttpFront:
         self.latency = 0.0  # seconds before the answer to each produce
         self.bytes_per_second: int | None = None  # of bodies, in both directions
         self.cuts: Callable[[Seen], bool] = lambda _: False  # whether to drop the answer
+        self.edit: Callable[[bytes], bytes] = lambda piece: piece  # of answers; keep the length
         self._released, self._closed = threading.Event(), threading.Event()
         self._released.set()
         self._lock = threading.Lock()
@@ -106,7 +108,7 @@ class HttpFront:
             size = int(line, 16)
             whole += line + self._read_body(reader, size + 2)
         method, target, _ = first.split()
-        return Seen(method, target, headers), whole
+        return Seen(method, target, headers, whole.partition(b"\r\n\r\n")[2]), whole
 
     def _read_body(self, reader: io.BufferedReader, size: int) -> bytes:
         body = bytearray()
@@ -155,7 +157,7 @@ class HttpFront:
                 raise ConnectionError  # the client has left
             answer += (piece := _nonempty(server.recv(PIECE_BYTES)))
             self._pace(piece)
-            client.sendall(piece)
+            client.sendall(self.edit(piece))
 
 
 def read_answer(server: socket.socket) -> bytes:

@@ -16,7 +16,7 @@ from harness.weir_test import BUILD, ROOT, expect, main, slow_test
 FILES = ("cli", "cli_subscriptions", "cluster_cli", "filters", "session", "subscriptions", "wire")
 
 # Where a test relies on something that the release's manual did not promise: (file, old, new).
-# Empty this list when the next release is recorded.
+# Empty both lists when the next release is recorded.
 EDITS = (
     # Its scripted node announces no features, unlike a real node of that release.
     ("cluster_cli", '1, "weir test", 0, 1,', '1, "weir test", message[5], 1,'),
@@ -29,14 +29,24 @@ EDITS = (
     ),
 )
 
+# Today's packages cannot reply at that release's nodes, so its worker's own list of jobs counts.
+WITHOUT_REPLIES = (
+    ("package_scenarios", "batch=5, reply=True)", "batch=5)"),
+    (
+        "package_scenarios",
+        'functools.partial(texts, nodes[0], f"/{package}/reply")',
+        'lambda: {json.loads(x)["item"]["text"] for x in runs[package][2].process.stdout.lines()}',
+    ),
+)
+
 
 def find_test(tests, name):
     [path] = glob.glob(f"{glob.escape(tests)}/*/test_{name}.py")
     return path
 
 
-def edit_tests(tests):
-    for name, old, new in EDITS:
+def edit_tests(tests, edits):
+    for name, old, new in edits:
         path = pathlib.Path(find_test(tests, name))
         text = path.read_text("utf-8").replace(old, new)
         expect(new in text, f"test_{name}.py lacks the text to edit", old)
@@ -63,7 +73,7 @@ def failures(tests, name, build=BUILD):
 @slow_test
 def the_tests_of_that_day_pass(_):
     tests = os.path.join(Programs().source, "tests", "integration")
-    edit_tests(tests)
+    edit_tests(tests, EDITS)
     with ThreadPoolExecutor(3) as pool:  # they mostly wait
         found = pool.map(lambda name: list(failures(tests, name)), FILES)
         what = "\n".join(failure for failed in found for failure in failed)
@@ -77,6 +87,7 @@ def old_packages_work_with_new_nodes_and_the_other_way_round(folder):
     old_tests = os.path.join(programs.source, "tests", "integration")
     copied_tests = shutil.copytree(old_tests, f"{folder}/tests/integration", symlinks=True)
     os.symlink(os.path.join(ROOT, "clients"), os.path.join(folder, "clients"))
+    edit_tests(copied_tests, WITHOUT_REPLIES)
 
     def run(title, tests, build):
         return [f"{title}: {text}" for text in failures(tests, "package_scenarios", build)]
