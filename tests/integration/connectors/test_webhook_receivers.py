@@ -447,6 +447,16 @@ def only_a_given_retry_delay_is_compared(folder: str) -> None:
         expect("is kept" not in once(node, *command(hook)).stderr, "a false warning")
 
 
+@test
+def a_retry_delay_of_zero_applies_unless_the_subscription_names_one(folder: str) -> None:
+    node = Server(folder)
+    node.weir("subscriptions", "create", "crm", "-n", "/in/**", "--group-key", "namespace")
+    produce(node, ["bad"])
+    with Selective((500, {})) as hook:
+        once(node, *command(hook, "--retry-delay", "0s"))  # the default would take 8 minutes
+    expect_equal((len(hook.requests), parked(node)), (10, ["HTTP status 500"]))
+
+
 # --- Headers and bodies ---
 
 

@@ -205,6 +205,7 @@ def pause_and_limit(browser, server):
         subscription = ask(server, "GET", "/subscriptions/mail").json()
         return subscription["paused"], subscription["rate"]
 
+    browser.wait_for(".stats", "retry delay 1 s")
     browser.click("#pause-or-resume", "Pause")
     confirm(browser, "delivers nothing")
     browser.wait_for(".title .badge", "paused")

@@ -288,6 +288,18 @@ def a_replay_does_not_succeed_while_another_one_holds_an_event(folder):
 
 
 @test
+def a_replay_gives_a_refused_event_back_without_a_delay(folder):
+    server = Server(folder)
+    create(server, "s", attempts=1, namespace="/a")
+    server.produce("/a", "job", options=[f"--attr=key{i}={i}" for i in range(62)])
+    settle(server, "nack", take(server))
+    wait_until(lambda: server.events("-n", "/$weir/parked/s"), "the parked event")
+    for _ in range(2):
+        detail = post(server, "/subscriptions/s/replay", status=None).json()["detail"]
+        expect("without some of its attributes" in detail, "another cause", detail)
+
+
+@test
 def a_waiting_worker_learns_that_its_node_stops(folder):
     server = Server(folder)
     create(server, "s")

@@ -284,6 +284,7 @@ export class SubscriptionView {
   /** @param {Subscription} subscription */
   drawContent(subscription) {
     const { lag_events: lag, lag_ms: age, attempts, delayed } = subscription;
+    const delay = subscription.retry_delay_ms;
     const conflict = findConflict(subscription.attributes.map(textOf));
     const follower = followerOf(this.name);
     const reason = follower?.kind === "worker" && reasonOf(follower);
@@ -298,7 +299,8 @@ export class SubscriptionView {
             (delayed ? ` · ${count(delayed)} delayed` : "")),
         stat("Consumers", count(subscription.consumers ?? 0), "attached now"),
         stat("Parked", count(this.parked.value?.waiting),
-          attempts ? `after at most ${counted(attempts, "attempt")}` : "attempts are unlimited")),
+          (attempts ? `after at most ${counted(attempts, "attempt")}` : "attempts are unlimited") +
+            (delay ? ` · retry delay ${duration(delay)}` : ""))),
       drawReaders(subscription),
       card("Parked events", this.drawButtons(), this.drawNote(),
         loaded(this.parked, "the parked events", drawParked)));

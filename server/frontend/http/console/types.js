@@ -132,6 +132,7 @@
  * @property {string | null} not_before
  * @property {number} attempts
  * @property {number} ack_wait_ms
+ * @property {number} retry_delay_ms
  * @property {number | null} lag_events
  * @property {number | null} lag_ms
  * @property {number | null} consumers

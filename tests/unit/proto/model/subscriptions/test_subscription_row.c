@@ -183,7 +183,7 @@ START_TEST(the_definition_in_a_row_has_no_flag_that_released_clients_refuse)
     row.definition.entries[0] = (struct filter_entry){bytes_of_text("/a"), .is_exact = true};
     row.definition.entries_count = 1;
     ck_assert_int_eq(subscription_definition_encode(&row.definition, &plain), 0);
-    row.definition.is_numbered = true;
+    row.definition.is_numbered = row.definition.backoff.is_none = true;
     ck_assert_int_eq(subscription_row_append(&out, &row), 0);
     ck_assert_mem_eq(out.data + out.length - plain.length, plain.data, plain.length);
     struct bytes rest = buffer_bytes(&out);
