@@ -83,7 +83,7 @@ static const struct option_row shared_rows[] = {
      AS_CHOICE(struct connect_arguments, options.order, order_choices)},
     {"accept-changes", 0, NULL, NULL,
      "Go on from the stored position although the patterns, the order or a projection's file have "
-     "changed. The changes apply only to later events",
+     "changed. The changes apply only to later events, unless a projection also has --rebuild",
      AS_FLAG(struct connect_arguments, options.accepts_changes)},
     {"on-misfit", 0, "ACTION", &trouble_group,
      "If an event is refused: wait, or skip (after a line on standard error) (default: wait)",
@@ -140,6 +140,9 @@ static void check_project(void *input, struct option_parser *parser)
     if (!options->file && options->patterns.count == 0) {
         option_refuse(parser, "missing FILE, or -n PATTERN for the ready-made table");
     }
+    if (options->drops_tables && !options->starts_over) {
+        option_refuse(parser, "--drop needs --rebuild, which fills the new tables");
+    }
     if (!options->file && !options->table) {
         options->table = "weir_events";
     }
@@ -161,12 +164,15 @@ static const struct option_row project_rows[] = {
     {"table", 0, "TABLE", NULL, "The ready-made table, without FILE (default: weir_events)",
      AS_TEXT(struct connect_arguments, options.table), .set = check_table, .is_usual = true},
     {"rebuild", 0, NULL, NULL,
-     "Fill the tables anew, in one transaction. Nothing changes if it fails, or if a policy has "
-     "removed events, unless --on-gone says continue",
+     "Empty and refill the tables, in one transaction. Nothing changes if it fails, or if a policy "
+     "has removed events, unless --on-gone says continue",
      AS_FLAG(struct connect_arguments, options.starts_over), .is_usual = true},
+    {"drop", 0, NULL, NULL,
+     "With --rebuild: drop the tables that the projection created, and run `setup' again. The "
+     "grants, indexes and triggers that others have added are lost",
+     AS_FLAG(struct connect_arguments, options.drops_tables)},
     {"yes", 'y', NULL, NULL,
-     "Do not ask before a rebuild removes grants, indexes, views or rows that others have added, "
-     "or disturbs a replica",
+     "Do not ask before a rebuild removes rows that others have added, or disturbs a replica",
      AS_FLAG(struct connect_arguments, options.is_sure)},
     {0},
 };

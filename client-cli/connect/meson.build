@@ -18,6 +18,7 @@ connect_sources = files(
   'projection/parameters.c',
   'projection/projection.c',
   'projection/projection_catalog.c',
+  'projection/projection_create.c',
   'projection/projection_file.c',
   'projection/projection_locks.c',
   'projection/projection_objects.c',

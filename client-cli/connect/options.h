@@ -15,6 +15,7 @@ struct connect_options {
     enum weir_order order;
     bool is_once;
     bool starts_over;   // --rebuild or --reset
+    bool drops_tables;  // --drop
     bool starts_at_end; // --start end
     bool accepts_changes;
     bool is_sure; // --yes

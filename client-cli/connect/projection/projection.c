@@ -107,30 +107,6 @@ static enum run_outcome begin_alone(struct projection *projection)
     return outcome == RUN_OK ? create_own_tables(projection) : outcome;
 }
 
-// Records the file of tables that version 1.1.0 has made, so that a later rebuild can keep them.
-// The projection also works without the right to do so.
-static enum run_outcome projection_resume(struct sink *sink, const char *receipt,
-                                          bool *is_outdated_out)
-{
-    struct projection *projection = (struct projection *)sink;
-    struct database *database = projection->database;
-    enum run_outcome outcome = record_load(projection);
-    if (outcome != RUN_OUTAGE &&
-        (projection->record.length > 0 || projection->run->accepts_changes)) {
-        return RUN_OK;
-    }
-    if (outcome == RUN_OK && (outcome = begin_alone(projection)) == RUN_OK) {
-        outcome = record_load(projection);
-    }
-    if (outcome == RUN_OK && projection->record.length == 0) {
-        outcome = record_store(projection, RECORD_FOUND);
-    }
-    if (outcome == RUN_OK) {
-        outcome = database->commit(database);
-    }
-    return outcome == RUN_STOP || outcome == RUN_MISFIT ? database->rollback(database) : outcome;
-}
-
 // --- The position ---
 
 static uint64_t number_of(const struct database_value *value, int base)
@@ -360,15 +336,12 @@ static const char *mismatch_advice(const struct projection *projection,
     if (!projection_has_setup(projection)) {
         return "";
     }
-    if (projection->run->accepts_changes) {
-        return "; --accept-changes does not run 'setup', so alter the tables first";
+    if (batch->starts_over && !projection->are_tables_kept) {
+        return ""; // `setup` has just run
     }
-    if (!batch->starts_over) {
-        return "; if the tables were changed, --rebuild makes them again";
-    }
-    return projection->tables == TABLES_EMPTIED
-               ? "; if a table was changed by hand, drop it, and --rebuild makes it again"
-               : "";
+    return projection->run->accepts_changes
+               ? "; --accept-changes does not run 'setup', so alter the tables first"
+               : "; if the tables were changed, --rebuild --drop makes them again";
 }
 
 // Does all that precedes the events in the transaction.
@@ -556,7 +529,7 @@ static enum run_outcome projection_commit_rebuild(struct sink *sink)
         (outcome = writes_warn(projection)) == RUN_OK) {
         outcome = database->commit(database);
     }
-    return outcome == RUN_MISFIT ? RUN_STOP : outcome == RUN_CONFLICT ? RUN_OUTAGE : outcome;
+    return outcome == RUN_MISFIT ? RUN_STOP : outcome;
 }
 
 static enum run_outcome projection_idle(struct sink *sink)
@@ -584,6 +557,7 @@ static void projection_close(struct sink *sink)
     projection_file_deinit(&projection->file);
     parameter_values_deinit(&projection->values);
     buffer_deinit(&projection->record);
+    buffer_deinit(&projection->truncated);
     shadows_forget(projection);
     free(projection->ready_setup);
     free(projection);
@@ -623,6 +597,11 @@ enum run_outcome projection_sink_open(struct connect_run *run, struct sink **sin
     projection->options = run->options;
     projection->dialect = is_sqlite ? &sqlite_dialect : &postgres_dialect;
     enum run_outcome outcome = read_definition(projection, is_sqlite);
+    if (outcome == RUN_OK && run->options->drops_tables && !projection_has_setup(projection)) {
+        outcome = run_fail(run, RUN_STOP,
+                           "--drop needs 'setup' in the file, to create the tables again. Leave "
+                           "--drop out to empty and refill them");
+    }
     if (outcome == RUN_OK) {
         outcome = absent_parameters_attach(&projection->file, run);
     }
@@ -641,7 +620,6 @@ enum run_outcome projection_sink_open(struct connect_run *run, struct sink **sin
         .events_max = run->options->file && !is_sqlite ? POSTGRES_EVENTS_MAX : RUN_BATCH_EVENTS_MAX,
         .load = projection_load,
         .lock = projection_lock,
-        .resume = projection_resume,
         .write = projection_write,
         .commit_rebuild = projection_commit_rebuild,
         .idle = projection_idle,

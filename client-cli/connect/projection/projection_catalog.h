@@ -4,6 +4,21 @@
 
 #include "client-cli/connect/projection/projection_state.h"
 
+// SQL for PostgreSQL: a subquery with the ids of the tables that are the lines of a parameter.
+#define CATALOG_IDS_OF(parameter)                                                                  \
+    "(SELECT id::oid FROM unnest(string_to_array(" parameter ", chr(10))) line, "                  \
+    "to_regclass(nullif(line, '')) id WHERE id IS NOT NULL)"
+
+// Begins a query with a row for each table of $1 and each of its publications. These may name a
+// partition, or the root of its tree.
+#define CATALOG_WITH_PUBLISHED                                                                     \
+    "WITH RECURSIVE published AS (SELECT own.oid AS id, own.relname AS name, own.relreplident, "   \
+    "pubname, pubinsert, pubdelete, pubtruncate FROM pg_publication "                              \
+    "JOIN pg_publication_tables USING (pubname) JOIN pg_namespace n ON nspname = schemaname "      \
+    "JOIN pg_class c ON c.relnamespace = n.oid AND c.relname = tablename JOIN pg_class own "       \
+    "ON coalesce(pg_partition_root(own.oid), own.oid) = coalesce(pg_partition_root(c.oid), c.oid)" \
+    " WHERE own.oid IN " CATALOG_IDS_OF("$1") ") "
+
 // Sets the word that follows DROP, or an empty text if there is no such table or view.
 enum run_outcome catalog_find_table(struct projection *projection, const char *table,
                                     char kind_out[WORD_SIZE]);
@@ -16,46 +31,32 @@ bool catalog_has_own_rows(const char *kind);
 enum run_outcome catalog_find_reset(struct projection *projection, const char *table,
                                     char command_out[WORD_SIZE]);
 
-// Sets the name of a table that is not the projection's, and has a foreign key to this one.
-enum run_outcome catalog_find_referrer(struct projection *projection, const char *table,
-                                       char name_out[WORD_SIZE]);
-
-// Sets whether this is a view that reads another entry of `tables`.
-enum run_outcome catalog_find_source(struct projection *projection, const char *view,
-                                     bool *is_found_out);
+// RUN_STOP if a table outside `tables` has a foreign key to this one.
+enum run_outcome catalog_check_referrers(struct projection *projection, const char *table);
 
 // The remaining functions append lines.
 
 // The names in `tables`.
 enum run_outcome catalog_list_tables(struct projection *projection, struct buffer *lines);
 
-// Describes the columns of all tables.
+// Describes the columns of all tables, or of one. A view has none.
 enum run_outcome catalog_list_columns(struct projection *projection, struct buffer *lines);
+enum run_outcome catalog_list_columns_of(struct projection *projection, const char *table,
+                                         struct buffer *lines);
 
 // Describes the defaults of these columns, apart from sequences.
 enum run_outcome catalog_list_defaults(struct projection *projection, struct buffer *lines);
 
-// Has a line for each view of SQLite that can be read. There a view outlives the columns it needs.
-enum run_outcome catalog_list_working_views(struct projection *projection, struct buffer *lines);
+// The reasons not to drop this table: publications, row security, and views, partitions and the
+// like that need it and are outside `tables`.
+enum run_outcome catalog_list_obstacles(struct projection *projection, const char *table,
+                                        struct buffer *lines);
 
-// Describes all else that is lost with the tables: grants, indexes, triggers, views and so on.
-enum run_outcome catalog_list_objects(struct projection *projection, struct buffer *lines);
+// Statements that lock the existing tables exclusively.
+enum run_outcome catalog_list_locks(struct projection *projection, struct buffer *lines);
 
-// Describes the grants on a table, view or sequence, as catalog_list_objects does.
-enum run_outcome catalog_list_grants(struct projection *projection, const char *name,
-                                     struct buffer *lines);
-
-// Describes the rights on the tables and sequences in PostgreSQL, for catalog_list_revokes.
-enum run_outcome catalog_list_rights(struct projection *projection, struct buffer *lines);
-
-// Statements that revoke those rights on a new table, view or sequence that its predecessor in
-// `rights` lacked. An object without a predecessor needs no statements.
-enum run_outcome catalog_list_revokes(struct projection *projection, const char *name,
-                                      const struct buffer *rights, struct buffer *lines);
-
-// The views that prevent a DROP of the table, as "view NAME", in an order for dropping them.
-enum run_outcome catalog_list_views(struct projection *projection, const char *table,
-                                    struct buffer *lines);
+// Statements that drop the existing views and tables.
+enum run_outcome catalog_list_drops(struct projection *projection, struct buffer *lines);
 
 // Statements that restart this sequence, or those that `setup` gives this table, unless other
 // tables use them.

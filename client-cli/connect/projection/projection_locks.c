@@ -3,8 +3,6 @@
 // wait then doubles, since overlapping queries would otherwise never leave a gap.
 #include "client-cli/connect/projection/projection_locks.h"
 
-#include "client-cli/connect/projection/projection_catalog.h"
-
 enum { WAIT_MS_MIN = 100, WAIT_MS_MAX = 6400, POLL_MS = 100, PAUSE_MS = 1000 };
 
 // $1 has the tables. DROP also locks the tables that their foreign keys refer to.
@@ -39,39 +37,35 @@ static enum run_outcome check_deadlock(struct projection *projection, const stru
 }
 
 // Sets *were_found_out unless another lock was in the way, such as that of a materialized view.
-static enum run_outcome await_holders(struct projection *projection, bool is_first,
-                                      bool *were_found_out)
+static enum run_outcome await_holders(struct projection *projection, const struct buffer *tables,
+                                      bool is_first, bool *were_found_out)
 {
     struct connect_run *run = projection->run;
-    LINES tables = {0};
     LINES holders = {0};
-    enum run_outcome outcome = catalog_list_tables(projection, &tables);
-    if (outcome == RUN_OK) {
-        outcome =
-            projection_query_lines(projection, LIST_HOLDERS, TEXTS(lines_text(&tables)), &holders);
-    }
+    enum run_outcome outcome =
+        projection_query_lines(projection, LIST_HOLDERS, TEXTS(lines_text(tables)), &holders);
     *were_found_out = holders.length > 0;
     if (outcome == RUN_OK && holders.length == 0) {
         if (is_first) {
-            run_say(run, "waiting to replace the tables: %s", run->failure);
+            run_say(run, "waiting to lock the tables: %s", run->failure);
         }
         return run_pause(run, PAUSE_MS);
     }
     for (uint32_t polls = 0; outcome == RUN_OK; polls++) {
         char holder[WORD_SIZE] = "";
         outcome = projection_query_word(projection, FIND_HOLDER,
-                                        TEXTS(lines_text(&tables), lines_text(&holders)), holder);
+                                        TEXTS(lines_text(tables), lines_text(&holders)), holder);
         if (outcome != RUN_OK || !holder[0]) {
             return outcome;
         }
         if (polls == PAUSE_MS / POLL_MS) {
             run_say(run,
                     "waiting for the transaction of PostgreSQL's %s to end, so that the tables "
-                    "can be replaced. Other readers go on meanwhile",
+                    "can be locked. Other readers go on meanwhile",
                     holder);
         }
         if ((outcome = run_pause(run, POLL_MS)) == RUN_OK && polls % (PAUSE_MS / POLL_MS) == 0) {
-            outcome = check_deadlock(projection, &tables);
+            outcome = check_deadlock(projection, tables);
         }
     }
     return outcome;
@@ -83,10 +77,11 @@ static enum run_outcome set_timeout(struct projection *projection, const char *t
                                  TEXTS(timeout), NULL);
 }
 
-enum run_outcome locks_run_step(struct projection *projection, locking_step *step, void *context)
+enum run_outcome locks_run_step(struct projection *projection, const struct buffer *tables,
+                                locking_step *step)
 {
     if (projection_is_sqlite(projection)) {
-        return step(projection, context);
+        return step(projection);
     }
     char usual[WORD_SIZE] = "";
     enum run_outcome outcome =
@@ -99,7 +94,7 @@ enum run_outcome locks_run_step(struct projection *projection, locking_step *ste
             return outcome;
         }
         projection->database->was_blocked = false;
-        outcome = step(projection, context);
+        outcome = step(projection);
         if (outcome != RUN_OUTAGE || !projection->database->was_blocked) {
             break;
         }
@@ -107,7 +102,7 @@ enum run_outcome locks_run_step(struct projection *projection, locking_step *ste
         outcome = projection_execute(projection, "ROLLBACK TO weir_locks; RELEASE weir_locks");
         bool were_found = false;
         if (outcome == RUN_OK) {
-            outcome = await_holders(projection, is_first, &were_found);
+            outcome = await_holders(projection, tables, is_first, &were_found);
         }
         if (were_found && wait_ms < WAIT_MS_MAX) {
             wait_ms *= 2;

@@ -3,9 +3,10 @@
 
 #include "client-cli/connect/projection/projection_state.h"
 
-typedef enum run_outcome locking_step(struct projection *projection, void *context);
+typedef enum run_outcome locking_step(struct projection *projection);
 
-// Runs the step inside the open transaction. While it cannot get its locks, its changes are taken
-// back and it is repeated, until a signal comes. Other failures are returned. In SQLite it runs
-// once.
-enum run_outcome locks_run_step(struct projection *projection, locking_step *step, void *context);
+// Runs the step inside the open transaction. `tables` has a line for each table that it locks.
+// While it cannot get its locks, its changes are taken back and it is repeated, until a signal
+// comes. Other failures are returned. In SQLite it runs once.
+enum run_outcome locks_run_step(struct projection *projection, const struct buffer *tables,
+                                locking_step *step);

@@ -3,8 +3,7 @@
 //   setup HASH         of its statements
 //   columns HASH       of the tables, as the catalog describes them
 //   type HASH NAME     of the statements for an event type
-//   made DESCRIPTION   a column or object that `setup` made, so a rebuild may drop it unasked
-//   made settings      the lines above include defaults and the like, unlike those of version 1.2.0
+//   made DESCRIPTION   a column, type or sequence that `setup` made; other descriptions are ignored
 #include "client-cli/connect/projection/projection_record.h"
 
 #include <inttypes.h>
@@ -106,18 +105,18 @@ static enum run_outcome describe_file(struct projection *projection, enum record
         (outcome = list_types(projection, lines)) != RUN_OK) {
         return outcome;
     }
-    // If no column has changed, nobody may have applied the new setup. So the next rebuild runs it.
-    outcome = cause == RECORD_KEPT && has_hash(projection, "columns ", columns)
+    // If no column has changed, nobody may have applied the new setup. The next rebuild checks
+    // that.
+    outcome = cause == RECORD_ACCEPTED && has_hash(projection, "columns ", columns)
                   ? copy_lines(run, old, "setup ", "", lines)
                   : lines_add(run, lines, "setup %016" PRIx64, hash_setup(projection));
-    if (outcome == RUN_OK && cause == RECORD_CREATED &&
-        (outcome = copy_lines(run, objects, "", "", &made)) == RUN_OK) {
-        outcome = lines_add(run, &made, "settings");
+    if (outcome == RUN_OK) {
+        outcome = copy_lines(run, objects, "", "", &made);
     }
     if (outcome != RUN_OK) {
         return outcome;
     }
-    if (cause == RECORD_KEPT && old->length > 0) {
+    if (cause != RECORD_CREATED && old->length > 0) {
         return copy_lines(run, old, "made ", "", lines);
     }
     return projection_has_setup(projection) ? copy_lines(run, &made, "", "made ", lines) : RUN_OK;
@@ -157,12 +156,29 @@ enum run_outcome record_store_created(struct projection *projection, const struc
     return store_lines(projection, RECORD_CREATED, objects);
 }
 
-enum run_outcome record_check_tables(struct projection *projection, bool *are_same_out)
+enum run_outcome record_find_other_columns(struct projection *projection, bool *are_found_out)
 {
     LINES columns = {0};
     enum run_outcome outcome = catalog_list_columns(projection, &columns);
-    *are_same_out = has_hash(projection, "setup ", hash_setup(projection)) &&
-                    has_hash(projection, "columns ", hash_columns(&columns));
+    *are_found_out =
+        projection->record.length > 0 && !has_hash(projection, "columns ", hash_columns(&columns));
+    return outcome;
+}
+
+// A projection without a record has created all its tables.
+enum run_outcome record_find_created(struct projection *projection, const char *table,
+                                     bool *is_found_out)
+{
+    LINES columns = {0};
+    enum run_outcome outcome = catalog_list_columns_of(projection, table, &columns);
+    const char *column = lines_text(&columns); // "the column TABLE.NAME TYPE"
+    char prefix[2 * WORD_SIZE];
+    snprintf(prefix, sizeof prefix, "made %.*s.", (int)strcspn(column, "."), column);
+    *is_found_out = projection->record.length == 0 || columns.length == 0;
+    struct bytes line;
+    for (struct bytes rest = buffer_bytes(&projection->record); lines_take(&rest, &line);) {
+        *is_found_out |= has_prefix(line, prefix);
+    }
     return outcome;
 }
 
@@ -174,14 +190,7 @@ bool record_has_other_setup(const struct projection *projection)
 
 bool record_has_made(const struct projection *projection, struct bytes description)
 {
-    // An older record lists no settings. A view without its security options would show more rows.
-    if (has_prefix(description, "the setting ") &&
-        !has_prefix(description, "the setting security_") &&
-        !lines_have(&projection->record, "made ", bytes_of_text("settings"))) {
-        return true;
-    }
-    return projection->record.length == 0 ? has_prefix(description, "the column ")
-                                          : lines_have(&projection->record, "made ", description);
+    return lines_have(&projection->record, "made ", description);
 }
 
 // Returns the name in a line of a type. Its data is NULL for other lines.

@@ -8,24 +8,28 @@
 enum run_outcome record_load(struct projection *projection);
 
 enum record_cause {
-    RECORD_CREATED, // `setup` has just run
-    RECORD_KEPT,    // the tables stay, with another file or other rows
-    RECORD_FOUND,   // the tables exist, but have no record
+    RECORD_CREATED,  // `setup` has just run
+    RECORD_REFILLED, // the tables stay, and get other rows
+    RECORD_ACCEPTED, // the tables and their rows stay, with another file
 };
 
 // Replaces the stored record, in the open transaction. The loaded one stays.
 enum run_outcome record_store(struct projection *projection, enum record_cause cause);
 
-// Likewise for RECORD_CREATED. `objects` describes what `setup` has made, except columns.
+// Likewise for RECORD_CREATED. `objects` describes the types and sequences of `setup`.
 enum run_outcome record_store_created(struct projection *projection, const struct buffer *objects);
 
-// Finds out whether `setup` and the columns of the tables are as recorded.
-enum run_outcome record_check_tables(struct projection *projection, bool *are_same_out);
+// Sets whether the tables have other columns than the record. An empty record has no others.
+enum run_outcome record_find_other_columns(struct projection *projection, bool *are_found_out);
+
+// Sets false for a table with rows of its own that the recorded `setup` did not create.
+enum run_outcome record_find_created(struct projection *projection, const char *table,
+                                     bool *is_found_out);
 
 // Whether the file has another `setup` than the record.
 bool record_has_other_setup(const struct projection *projection);
 
-// Whether the recorded `setup` made the column or object with this description.
+// Whether the recorded `setup` made the type or sequence with this description.
 bool record_has_made(const struct projection *projection, struct bytes description);
 
 // Says what the rows of the recorded file lack.

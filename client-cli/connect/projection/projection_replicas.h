@@ -1,28 +1,18 @@
-// Keeps the subscribers of PostgreSQL's publications in step with a rebuild. In SQLite, and in a
-// database without a logical replication slot, these functions do nothing.
+// Keeps the subscribers of PostgreSQL's publications in step with a rebuild. In SQLite, these
+// functions find nothing.
 #pragma once
 
 #include "client-cli/connect/projection/projection_state.h"
 
-// Lines that describe what subscribers get.
-struct replicas {
-    struct buffer columns;
-    struct buffer places;  // each table in each publication
-    struct buffer emptied; // those places that a TRUNCATE reaches
-};
+// Fills projection->truncated. `candidates` has the tables that can keep their rows until the end.
+enum run_outcome replicas_plan(struct projection *projection, const struct buffer *candidates);
 
-void replicas_deinit(struct replicas *replicas);
+// Sets whether the table is in projection->truncated.
+enum run_outcome replicas_find_truncated(struct projection *projection, const char *table,
+                                         bool *is_found_out);
 
-enum run_outcome replicas_describe(struct projection *projection, struct replicas *replicas);
+// Appends a harm for each publication whose subscribers would keep the old rows.
+enum run_outcome replicas_check_removal(struct projection *projection, struct buffer *harms);
 
-// Appends a harm for each publication whose subscribers would keep the old rows. `removal` is
-// "DELETE" or "TRUNCATE".
-enum run_outcome replicas_check_removal(struct projection *projection, const char *removal,
-                                        struct buffer *harms);
-
-// Appends a harm for each table that has left or joined a publication, and for each new column.
-enum run_outcome replicas_check_changes(struct projection *projection, const struct replicas *old,
-                                        struct buffer *harms);
-
-// Empties the subscribers' tables. Call it before published tables are dropped.
+// Empties the tables of projection->truncated. Their readers then wait for the commit.
 enum run_outcome replicas_truncate(struct projection *projection);

@@ -87,11 +87,10 @@ static bool has_query(const struct projection_step *step)
     return depth != 0;
 }
 
-// CREATE TABLE AS, a materialized view or a virtual table.
+// CREATE TABLE AS, or a materialized view.
 static bool creates_rows(const struct projection_step *step)
 {
-    return step->statement.created.length > 0 && !creates_kind(step, "VIEW") &&
-           (creates_kind(step, "VIRTUAL") || has_query(step));
+    return step->statement.created.length > 0 && !creates_kind(step, "VIEW") && has_query(step);
 }
 
 bool setup_step_find_object(const struct projection_step *step, struct setup_object *object_out)
@@ -137,7 +136,8 @@ bool setup_step_is_seed(const struct projection_step *step)
 
 bool setup_step_is_table(const struct projection_step *step)
 {
-    return creates_kind(step, "TABLE INDEX") && !creates_rows(step);
+    return step->statement.created.length > 0 && creates_kind(step, "TABLE VIRTUAL") &&
+           !creates_rows(step);
 }
 
 bool setup_drops(const struct projection_steps *setup, const char *kind)
@@ -152,7 +152,7 @@ bool setup_drops(const struct projection_steps *setup, const char *kind)
     return false;
 }
 
-bool setup_is_repeatable(const struct projection_steps *setup)
+const struct projection_step *setup_find_unrepeatable(const struct projection_steps *setup)
 {
     bool has_seeds = false;
     for (size_t i = 0; i < setup->count; i++) {
@@ -169,24 +169,8 @@ bool setup_is_repeatable(const struct projection_steps *setup)
                              (begins_with(step, "ALTER") && mentions_keyword(step, "RESTART"));
         if (is_late || sets_sequence || creates_rows(step) ||
             !begins_with(step, "CREATE ALTER DROP GRANT REVOKE COMMENT ANALYZE")) {
-            return false;
+            return step;
         }
     }
-    return true;
-}
-
-bool setup_is_plain(const struct projection_steps *setup)
-{
-    for (size_t i = 0; i < setup->count; i++) {
-        const struct projection_step *step = &setup->list[i];
-        bool is_plain =
-            setup_step_is_table(step)
-                ? !mentions_keyword(step, "SERIAL BIGSERIAL SMALLSERIAL SERIAL2 SERIAL4 "
-                                          "SERIAL8 TABLESPACE")
-                : creates_kind(step, "VIEW") || begins_with(step, "GRANT REVOKE COMMENT");
-        if (!is_plain) {
-            return false;
-        }
-    }
-    return true;
+    return NULL;
 }

@@ -1,4 +1,4 @@
-// Decides how a rebuild may use the statements of `setup`. In doubt, the answer is false.
+// Decides how a rebuild may use the statements of `setup`. In doubt, the answer is cautious.
 #pragma once
 
 #include "client-cli/connect/projection/projection_file.h"
@@ -22,14 +22,12 @@ const char *setup_step_missing_clause(const struct projection_step *step);
 // Whether the statement only writes rows.
 bool setup_step_is_seed(const struct projection_step *step);
 
-// Whether the statement only creates a table or an index.
+// Whether the statement creates an empty table.
 bool setup_step_is_table(const struct projection_step *step);
 
 // Whether a statement drops objects of this kind, or a whole schema.
 bool setup_drops(const struct projection_steps *setup, const char *kind);
 
-// Whether emptied tables are as the setup left them, once its seeds have run again.
-bool setup_is_repeatable(const struct projection_steps *setup);
-
-// Whether the statements that create tables and indexes alone decide which rows the events leave.
-bool setup_is_plain(const struct projection_steps *setup);
+// Returns the first statement whose effect is lost if the tables are emptied and the seeds run
+// again, or NULL.
+const struct projection_step *setup_find_unrepeatable(const struct projection_steps *setup);

@@ -8,7 +8,6 @@
 // statement may reach it in yet another way, or if it has triggers, rules or policies.
 #include "client-cli/connect/projection/projection_shadow.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -32,15 +31,14 @@ struct shadow {
     char schema[WORD_SIZE]; // unquoted, as is the next
     char table[WORD_SIZE];
     char *columns; // owned: the list of those that are not generated
-    bool has_identity;
     bool has_keys; // foreign keys, from or to it
     size_t dropped_keys_count;
     struct instant due;
 };
 
-// $1 is the code of all events. Returns a reason if it may reach the tables indirectly. A shadow
-// has other names for its constraints, and owns no sequence. A function of a row can also be called
-// like a column.
+// $1 is the code of all events and seeds. Returns a reason if it may reach the tables indirectly. A
+// shadow has other names for its constraints, and owns no sequence. A function of a row can also be
+// called like a column.
 static const char FIND_DETOUR[] =
     "WITH code AS (SELECT regexp_split_to_array(lower($1), '[^a-z0-9_]+') AS words, "
     "ARRAY(SELECT coalesce(m[1], m[2]) FROM regexp_matches(lower($1), "
@@ -80,8 +78,7 @@ static const char FIND_DETOUR[] =
 // value is the reason why the table cannot have a shadow, or NULL.
 static const char FIND_SHADOW[] =
     "SELECT format('%I.%I', nspname, relname), format('pg_temp.%I', relname), nspname, relname, "
-    "columns, EXISTS (SELECT " COLUMNS_OF_TABLE " AND attidentity <> ''), "
-    "EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid), "
+    "columns, EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid), "
     "CASE WHEN relkind <> 'r' OR columns IS NULL "
     "OR EXISTS (SELECT FROM pg_inherits WHERE c.oid IN (inhrelid, inhparent)) "
     "THEN 'it is partitioned, or otherwise not a plain table' "
@@ -160,14 +157,13 @@ static enum run_outcome keep_shadow(void *context, struct database_row row)
     struct plan *plan = context;
     struct projection *projection = plan->projection;
     struct shadow *shadow = &projection->shadows[projection->shadows_count];
-    *shadow = (struct shadow){.has_identity = row.values[5].bytes.data[0] == 't',
-                              .has_keys = row.values[6].bytes.data[0] == 't'};
+    *shadow = (struct shadow){.has_keys = row.values[5].bytes.data[0] == 't'};
     projection_copy_value(&row.values[0], shadow->names[REAL], NAME_SIZE);
     projection_copy_value(&row.values[1], shadow->names[SHADOW], NAME_SIZE);
     projection_copy_value(&row.values[2], shadow->schema, WORD_SIZE);
     projection_copy_value(&row.values[3], shadow->table, WORD_SIZE);
     snprintf(shadow->names[SPARE], NAME_SIZE, "pg_temp.weir_spare_%zu", projection->shadows_count);
-    struct bytes reason = row.values[7].bytes;
+    struct bytes reason = row.values[6].bytes;
     if (reason.length == 0 && plan->detour.length > 0) {
         reason = bytes_of(plan->detour.data, plan->detour.length - 1);
     }
@@ -234,10 +230,9 @@ static enum run_outcome find_shadows(struct plan *plan, struct sql_names *names)
     return outcome;
 }
 
-enum run_outcome shadows_plan(struct projection *projection, bool *are_all_out)
+enum run_outcome shadows_plan(struct projection *projection)
 {
     shadows_forget(projection);
-    *are_all_out = false;
     if (projection_is_sqlite(projection) || !projection->options->file) {
         return RUN_OK;
     }
@@ -248,6 +243,12 @@ enum run_outcome shadows_plan(struct projection *projection, bool *are_all_out)
     struct plan plan = {.projection = projection};
     struct sql_names names = {0};
     enum run_outcome outcome = list_names(projection, &projection->file.events, &names);
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.setup.count; i++) {
+        const struct projection_step *step = &projection->file.setup.list[i];
+        if (projection->are_tables_kept && setup_step_is_seed(step)) {
+            outcome = sql_names_add(projection->run, &names, step->statement.sql);
+        }
+    }
     if (outcome == RUN_OK) {
         outcome = projection_query_lines(projection, FIND_DETOUR, TEXTS(lines_text(&names.code)),
                                          &plan.detour);
@@ -258,9 +259,14 @@ enum run_outcome shadows_plan(struct projection *projection, bool *are_all_out)
     }
     sql_names_deinit(&names);
     buffer_deinit(&plan.detour);
-    *are_all_out = !plan.lacks_any;
-    for (size_t i = 0; i < projection->shadows_count; i++) {
-        *are_all_out &= !projection->shadows[i].has_identity;
+    return outcome;
+}
+
+enum run_outcome shadows_list_tables(struct projection *projection, struct buffer *lines)
+{
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->shadows_count; i++) {
+        outcome = lines_add(projection->run, lines, "%s", projection->shadows[i].names[REAL]);
     }
     return outcome;
 }
@@ -288,7 +294,7 @@ static enum run_outcome redirect_sql(struct projection *projection, const char *
     return outcome;
 }
 
-static enum run_outcome execute_in_shadows(struct projection *projection, const char *sql)
+enum run_outcome shadows_execute(struct projection *projection, const char *sql)
 {
     char *redirected;
     enum run_outcome outcome = redirect_sql(projection, sql, &redirected);
@@ -370,7 +376,7 @@ static enum run_outcome create_spares(struct projection *projection)
     return outcome;
 }
 
-enum run_outcome shadows_copy_tables(struct projection *projection)
+enum run_outcome shadows_create(struct projection *projection)
 {
     // The keys are described first, while the bare names in them still mean the real tables.
     LINES alterations = {0};
@@ -388,33 +394,12 @@ enum run_outcome shadows_copy_tables(struct projection *projection)
                                      shadow->names[SHADOW], shadow->names[REAL]);
     }
     if (outcome == RUN_OK && alterations.length > 0) {
-        outcome = execute_in_shadows(projection, lines_text(&alterations));
+        outcome = shadows_execute(projection, lines_text(&alterations));
     }
     if (outcome != RUN_OK || (outcome = create_spares(projection)) != RUN_OK) {
         return outcome;
     }
-    return copy_rows(projection, REAL, SHADOW);
-}
-
-enum run_outcome shadows_run_setup(struct projection *projection)
-{
-    const struct projection_steps *setup = &projection->file.setup;
-    assert(setup_is_plain(setup));
-    enum run_outcome outcome = projection_execute(
-        projection,
-        "SELECT set_config('search_path', 'pg_temp,' || current_setting('search_path'), true)");
-    for (size_t i = 0; outcome == RUN_OK && i < setup->count; i++) {
-        const struct projection_step *step = &setup->list[i];
-        if (setup_step_is_table(step)) {
-            outcome = projection_locate_failure(
-                projection, step, execute_in_shadows(projection, step->statement.sql));
-        }
-    }
-    if (outcome == RUN_OK) {
-        outcome = projection_execute(projection, "SELECT set_config('search_path', substr("
-                                                 "current_setting('search_path'), 9), true)");
-    }
-    return outcome == RUN_OK ? create_spares(projection) : outcome;
+    return projection->are_tables_kept ? RUN_OK : copy_rows(projection, REAL, SHADOW);
 }
 
 // Keeps the keys, but copies and checks the rows of all tables that have any.
@@ -509,18 +494,6 @@ enum run_outcome shadows_compact(struct projection *projection)
             shadow->due = clock_now();
             shadow->due.ns += PAUSE_PER_EFFORT * (shadow->due.ns - begin.ns);
         }
-    }
-    return outcome;
-}
-
-enum run_outcome shadows_rename(struct projection *projection)
-{
-    enum run_outcome outcome = RUN_OK;
-    for (size_t i = 0; outcome == RUN_OK && i < projection->shadows_count; i++) {
-        char *name = projection->shadows[i].names[SHADOW];
-        outcome =
-            projection_execute(projection, "ALTER TABLE %s RENAME TO weir_shadow_%zu", name, i);
-        snprintf(name, NAME_SIZE, "pg_temp.weir_shadow_%zu", i);
     }
     return outcome;
 }

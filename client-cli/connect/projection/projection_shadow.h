@@ -4,24 +4,23 @@
 
 #include "client-cli/connect/projection/projection_state.h"
 
-// Finds the tables that can have a shadow, and says why the others cannot. *are_all_out: no table
-// is left out, and no shadow needs its real table's sequence.
-enum run_outcome shadows_plan(struct projection *projection, bool *are_all_out);
+// Finds the tables that can have a shadow, and says why the others cannot.
+enum run_outcome shadows_plan(struct projection *projection);
 
-// Creates the planned shadows as copies of the tables, and moves their rows there.
-enum run_outcome shadows_copy_tables(struct projection *projection);
+// Appends a line with the full name of each table that has a planned shadow.
+enum run_outcome shadows_list_tables(struct projection *projection, struct buffer *lines);
 
-// Creates the planned shadows by running a plain `setup`. The real tables are not touched.
-enum run_outcome shadows_run_setup(struct projection *projection);
+// Creates the planned shadows. New tables hand over the rows that `setup` has put there.
+enum run_outcome shadows_create(struct projection *projection);
+
+// Runs statements so that they reach the shadows.
+enum run_outcome shadows_execute(struct projection *projection, const char *sql);
 
 // Prepares an event's statement so that it reaches the shadows.
 enum run_outcome shadows_prepare(struct projection *projection, struct projection_step *step);
 
 // Removes old versions of rows, if that is due. Call it outside savepoints.
 enum run_outcome shadows_compact(struct projection *projection);
-
-// Lets the names of the tables mean the real ones again.
-enum run_outcome shadows_rename(struct projection *projection);
 
 // Inserts the rows into the real tables, and drops the shadows. Prepare the statements again.
 enum run_outcome shadows_finish(struct projection *projection);

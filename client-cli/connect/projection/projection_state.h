@@ -28,9 +28,8 @@ struct projection {
     struct buffer record; // the lines of weir_definitions, as they were before this transaction
 
     // During a rebuild.
-    enum { TABLES_CREATED, TABLES_EMPTIED, TABLES_REPLACED_AT_END } tables;
-    bool must_replace; // the tables have refused the deletion of their rows
-    bool can_keep;     // --accept-changes would keep the tables
+    bool are_tables_kept;
+    struct buffer truncated; // lines with the full names of the tables that are emptied at the end
     struct shadow *shadows;
     size_t shadows_count;
 };
@@ -44,6 +43,11 @@ static inline bool projection_is_sqlite(const struct projection *projection)
 static inline bool projection_has_setup(const struct projection *projection)
 {
     return projection->file.setup.count > 0 || projection->ready_setup;
+}
+
+static inline bool projection_is_dropping(const struct projection *projection)
+{
+    return projection->options->drops_tables && projection->run->starts_over;
 }
 
 #define TEXTS(...) ((const char *const[]){__VA_ARGS__, NULL})

@@ -173,7 +173,7 @@ def a_refused_start_leaves_the_bookmark_as_it_was(folder: str) -> None:
     projection = projected(folder, node)
     node.produce("/a/1", "two", "three")
     projection.file.write_text(wrong, encoding="ascii")
-    projection.once("--rebuild", status=FAILED, says="syntax error")
+    projection.once("--rebuild", "--drop", status=FAILED, says="syntax error")
     expect_equal(projection.lag(), 2)
 
 

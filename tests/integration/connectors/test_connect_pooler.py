@@ -112,11 +112,11 @@ def rebuilds_leave_nothing_in_the_session(folder: str) -> None:
     command = shop.project("small")
     shop.deposit("small", *[1] * 2500, -9999, 1)
     file = pathlib.Path(command[1])
-    for bound in "0", "0", "-1":  # the tables are created, kept and replaced
+    for bound, drop in ("0", ()), ("0", ()), ("-1", ("--drop",)):  # created, kept and replaced
         file.write_text(PROJECTION.format(name="small").replace(">= 0", f">= {bound}"))
-        once(shop.node, *command, "--rebuild", status=1)
+        once(shop.node, *command, "--rebuild", *drop, status=1)
         shop.expect_clean_session()
-        once(shop.node, *command, "--rebuild", "--on-misfit", "skip", status=8)
+        once(shop.node, *command, "--rebuild", *drop, "--on-misfit", "skip", status=8)
         shop.expect_clean_session()
         expect_equal(shop.sql("SELECT cents FROM small"), [["2501"]])
         expect_equal(shop.sql("SELECT relname FROM pg_class WHERE relpersistence = 't'"), [])
@@ -183,7 +183,7 @@ def a_rebuild_gets_the_new_types_of_its_columns(folder: str) -> None:
     shop.deposit("small", 0.5)
     file = pathlib.Path(command[1])
     file.write_text(file.read_text().replace("bigint", "numeric"))
-    once(shop.node, *command, "--rebuild")
+    once(shop.node, *command, "--rebuild", "--drop")
     expect_equal(shop.sql("SELECT cents FROM small"), [["1.5"]])
     shop.expect_clean_session()
     shop.deposit("small", "ten")

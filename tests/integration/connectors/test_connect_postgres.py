@@ -216,7 +216,7 @@ def a_rebuild_with_wrong_sql_destroys_nothing(folder: str) -> None:
         (">= 0))", ">= 0)); COPY balances FROM STDIN", "COPY"),
     ):
         shop.file.write_text(BALANCES.replace(old, new))
-        shop.expect_stop(words, "--rebuild")
+        shop.expect_stop(words, "--rebuild", "--drop")
         expect_equal(shop.total(), 3)
     shop.file.write_text(BALANCES.replace(":data.cents", "10 * :data.cents"))
     shop.expect_stop("--rebuild")

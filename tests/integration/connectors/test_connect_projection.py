@@ -148,7 +148,7 @@ def parameters_have_the_values_of_the_event(folder: str) -> None:
 
 
 @test
-def types_choose_statements_and_a_rebuild_replaces_all_objects(folder: str) -> None:
+def types_choose_statements_and_a_rebuild_resets_all_objects(folder: str) -> None:
     text = """\
 namespaces: ['/accounts/*']
 tables: [steps, '"Order"', total]
@@ -170,7 +170,7 @@ events:
     shop = Shop(folder, text)
     types = ("List", "Ignored", "Other", "Alias")
     shop.produce(*({"data": "", "attributes": {"type": name}} for name in types), {"data": ""})
-    for options in (), ("--rebuild",):
+    for options in (), ("--rebuild",), ("--rebuild", "--drop"):
         shop.project(*options, says="4 stored, 1 ignored")
         steps = [step for step, in shop.rows("SELECT * FROM steps")]
         expect_equal(steps, [1, 2, 3, "Other", 1, 2, 3, None])
@@ -227,7 +227,7 @@ def a_mistake_in_the_file_is_named_and_destroys_nothing(folder: str) -> None:
         ("WHERE account", "WHERE acount", "no such column: acount"),
     ):
         shop.write(BALANCES.replace(old, new))
-        shop.project("--rebuild", status=1, says=words)
+        shop.project("--rebuild", "--drop", status=1, says=words)
     shop.write(BALANCES)
     shop.project(says="0 stored")
     expect_equal(shop.rows(), [("a", 5)])
@@ -252,7 +252,8 @@ def a_rebuild_drops_no_table_of_the_application(folder: str) -> None:
     shop.project()
     shop.rows("CREATE TABLE users AS SELECT 'ann'")
     shop.write(BALANCES.replace("balances", "users"))
-    shop.project("--rebuild", status=1, says="did not create")
+    for options in (), ("--drop",):
+        shop.project("--rebuild", *options, status=1, says="did not create")
     expect_equal(shop.rows("SELECT * FROM users"), [("ann",)])
 
 
@@ -401,7 +402,7 @@ events:
         shop.deposit(10**30 + 1)
         url = postgres.create_database()
         shop.target = ("--to", url)
-        for options in (), ("--rebuild",):
+        for options in (), ("--rebuild", "--drop"):
             shop.project(*options)
             row = ["':no;", " $$:no $1", "{1,0}", "t", str(10**30 + 1)]
             expect_equal(postgres.sql(url, "TABLE latest"), [row])

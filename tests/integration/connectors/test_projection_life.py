@@ -24,6 +24,7 @@ from harness.projection_shop import (
 from harness.terminal import answer_on_terminal
 from harness.weir_test import expect, expect_equal, main, slow_test, test, wait_until
 
+USAGE = 2
 WITH_NAMES = FILE.replace("NOT NULL)", "NOT NULL, name text)") + (
     "  Named: UPDATE balances SET name = :data WHERE account = :namespace.2\n"
     "  Erased: DELETE FROM balances WHERE account = :namespace.2\n"
@@ -115,14 +116,18 @@ def an_interrupted_rebuild_changes_nothing(shop: Shop) -> None:
     before = shop.state()
     held = FILE.replace("/*", "/**") + "  Refused: INSERT INTO balances VALUES ('x', NULL)\n"
     held += f"  Gate: {shop.GATE}\n"
-    for text in held, held.replace("NOT NULL)", "NOT NULL CHECK (cents < 999))"):
+    changed = held.replace("NOT NULL)", "NOT NULL CHECK (cents < 999))")
+    for text, options in (held, ("--rebuild",)), (changed, ("--rebuild", "--drop")):
         shop.write(text)
-        shop.project("--rebuild", "--yes", status=FAILED, says=("stay as they are", "0 stored"))
+        shop.project(*options, status=FAILED, says=("stay as they are", "0 stored"))
         for end in Connector.stop, Connector.kill:
             with shop.gate():
-                rebuild = shop.follow("--rebuild", "--yes", "--on-misfit", "skip")
+                rebuild = shop.follow(*options, "--on-misfit", "skip")
                 rebuild.wait_said("; skipped")
-                expect_equal(shop.state(), before, "during the rebuild")
+                if "--drop" in options and isinstance(shop, PostgresShop):
+                    rebuild.wait_said("readers of the tables wait")
+                else:
+                    expect_equal(shop.state(), before, "during the rebuild")
                 end(rebuild)
             expect_equal(shop.state(), before)
     shop.write(FILE)
@@ -150,28 +155,70 @@ def a_rebuild_skips_only_the_refused_events(shop: Shop) -> None:
 
 
 @in_both
-def a_new_setup_asks_before_it_removes_what_others_added(shop: Shop) -> None:
-    own_index = "  CREATE INDEX own ON balances (cents, account);\nevents:"
-    shop.write(FILE.replace("events:", own_index))
-    deploy(shop)
-    shop.sql("ALTER TABLE balances ADD COLUMN note text")
-    before = shop.state()
-    shop.write(WITH_NAMES)
-    lost = ["the index rich", "the column balances.note"]
-    if isinstance(shop, PostgresShop):
-        lost += ["the view total", "the grant of SELECT on balances to reader"]
-    said = shop.project("--rebuild", status=FAILED, says=(*lost, "--yes"))
-    expect_equal(said.count("removes"), len(lost), said)
-    arguments = shop.arguments("--rebuild", "--once")
-    expect_equal(answer_on_terminal(shop.node.client_env(), b"n\n", arguments)[0], FAILED)
-    expect_equal(shop.state(), before)
-    expect_equal(answer_on_terminal(shop.node.client_env(), b"y\n", arguments)[0], 0)
-    expect_equal(shop.sql(f"{TOTAL} WHERE name IS NULL"), [["100"]])
+def a_rebuild_says_what_has_changed_and_only_drop_replaces_tables(shop: Shop) -> None:
+    def expect_refusal(*options: str, says: tuple[str, ...]) -> None:
+        before = shop.state()
+        shop.project("--rebuild", "--yes", *options, status=FAILED, says=says)
+        expect_equal(shop.state(), before)
 
-    shop.sql("CREATE INDEX own ON balances (cents, account)")
-    shop.write(FILE.replace("events:", own_index))  # the setup now makes that index
+    deploy(shop)
+    shop.write(WITH_NAMES)
+    expect_refusal(says=("'setup' has changed", "--accept-changes", "--drop"))
+    shop.sql("ALTER TABLE balances ADD COLUMN note text")
+    expect_refusal(says=("'setup' and the columns have changed",))
+    shop.write(FILE)
+    expect_refusal(says=("shop: the columns have changed",))
+    shop.write(WITH_NAMES)
+    expect_refusal("--drop", says=("because the view total",))
+    view = f"  CREATE VIEW total AS {TOTAL}\nevents:"
+    shop.write(WITH_NAMES.replace("[balances]", "[balances, total]").replace("events:", view))
+    expect_refusal("--drop", says=("did not create it",))
+    shop.sql("DROP VIEW total;\nCREATE TABLE notes (account text REFERENCES balances)")
+    expect_refusal("--drop", says=("notes has a foreign key",))
+    shop.sql("DROP TABLE notes")
+    shop.project("--drop", status=USAGE, says=("--drop needs --rebuild",))
+    for rebuild in [shop.follow("--rebuild", "--drop", "--once") for _ in range(2)]:
+        rebuild.expect_exit(0)
+    expect_equal(shop.sql(f"{TOTAL} WHERE name IS NULL UNION SELECT * FROM total"), [["100"]])
+    shop.sql("ALTER TABLE balances ADD note text;\nCREATE INDEX rich ON balances (cents)")
+
+
+@in_both
+def a_table_of_a_migration_is_refilled_but_never_dropped(shop: Shop) -> None:
+    shop.move(ann=5)
+    shop.project()
+    notes = "CREATE TABLE notes (note text)"
+    text = FILE.replace("[balances]", "[balances, notes]").replace("events:", f"  {notes}\nevents:")
+    shop.write(text)
+    shop.project("--rebuild", "--accept-changes", status=FAILED, says=("notes does not exist",))
+    shop.sql(f"{notes};\nINSERT INTO notes VALUES ('mine')")
+    shop.project("--rebuild", "--drop", status=FAILED, says=("did not create it",))
+    arguments = shop.arguments("--rebuild", "--accept-changes", "--once")
+    for answer, status, rows in (b"n\n", FAILED, [["mine"]]), (b"y\n", 0, []):
+        expect_equal(answer_on_terminal(shop.node.client_env(), answer, arguments)[0], status)
+        expect_equal(shop.sql("SELECT * FROM notes"), rows)
+    shop.project("--rebuild", "--drop", status=FAILED, says=("cannot drop notes",))
+    shop.sql("DROP TABLE notes")
+    shop.project("--rebuild", "--drop")
+    expect_equal((shop.rows(), shop.sql("SELECT * FROM notes")), (["ann 5"], []))
+
+
+@in_both
+def an_accepted_setup_needs_no_second_acceptance_if_it_fits(shop: Shop) -> None:
+    shop.move(ann=5)
+    shop.project()
+    shop.write(FILE.replace("bigint", "numeric"))
+    shop.project("--accept-changes")
+    shop.project("--rebuild", status=FAILED, says=("the column balances.cents numeric",))
+    index = "CREATE INDEX rich ON balances (cents)"
+    shop.sql(index)
+    indexed = FILE.replace("events:", f"  {index}\nevents:")
+    shop.write(indexed)
+    shop.project("--accept-changes")
     shop.project("--rebuild")
-    expect_equal(shop.sql(TOTAL), [["100"]])
+    shop.write(indexed.replace(":data.cents", "2 * :data.cents"))
+    shop.project("--rebuild")
+    expect_equal(shop.rows(), ["ann 10"])
 
 
 @in_both
@@ -200,23 +247,23 @@ events:
 
 
 @in_both
-def a_table_that_a_query_fills_is_made_again(shop: Shop) -> None:
+def a_table_that_a_query_fills_needs_drop(shop: Shop) -> None:
     query = "  CREATE TABLE rates AS SELECT 7 AS rate\nevents:"
     shop.write(FILE.replace("[balances]", "[balances, rates]").replace("events:", query))
-    for options in (), ("--rebuild",):
-        shop.project(*options)
+    for options, status in ((), 0), (("--rebuild",), FAILED), (("--rebuild", "--drop"), 0):
+        shop.project(*options, status=status, says=("shop.yaml:", "--drop") if status else ())
         expect_equal(shop.sql("SELECT * FROM rates"), [["7"]])
 
 
 @in_both
-def tables_that_forbid_deleting_are_replaced(shop: Shop) -> None:
+def tables_that_forbid_deleting_need_drop(shop: Shop) -> None:
     shop.write(FILE.replace("events:", f"  {shop.GUARD}\nevents:"))
     shop.move(ann=5)
     shop.project()
-    shop.sql("UPDATE balances SET cents = 0;\nCREATE INDEX added ON balances (cents)")
-    shop.project("--rebuild", status=FAILED, says=("cannot delete", "removes the index added"))
+    shop.sql("UPDATE balances SET cents = 0")
+    shop.project("--rebuild", "--yes", status=FAILED, says=("cannot be emptied", "add --drop"))
     expect_equal(shop.rows(), ["ann 0"])
-    shop.project("--rebuild", "--yes")
+    shop.project("--rebuild", "--drop")
     expect_equal(shop.rows(), ["ann 5"])
 
 
@@ -226,9 +273,10 @@ def tables_of_version_1_1_0_are_kept_too(shop: Shop) -> None:
     shop.sql("DROP TABLE weir_definitions")
     shop.project("--rebuild")
     shop.sql("DROP TABLE weir_definitions")
-    shop.project()
+    shop.write(WITH_NAMES)
+    shop.project("--rebuild", status=FAILED, says=("'setup' may have changed",))
     shop.write(FILE.replace(":data.cents", "2 * :data.cents"))
-    shop.project("--rebuild")
+    shop.project("--rebuild", "--accept-changes")
     expect_equal(shop.sql("SELECT * FROM total;\nDROP INDEX rich"), [["200"]])
 
 
@@ -348,9 +396,9 @@ def a_rebuild_names_the_tables_that_it_would_fill_twice(shop: Shop) -> None:
     shop.write(counting.replace(SETUP, ""))
     shop.project("--rebuild", status=FAILED, says=("the table counts", "add it to 'tables'"))
     expect_equal(shop.sql("SELECT n FROM counts"), [["1"]])
-    for text, options in (counting.replace(SETUP, ""), ("--yes",)), (counting, ()):
+    for text, option in (counting.replace(SETUP, ""), "--yes"), (counting, "--accept-changes"):
         shop.write(text)
-        said = shop.project("--rebuild", *options, says=("the table counts", "the table audit"))
+        said = shop.project("--rebuild", option, says=("the table counts", "the table audit"))
         expect_equal(said.count("warning"), 2, said)
     shop.write(FILE.replace(SETUP, ""))
     shop.project("--rebuild", says=("the table audit",))
@@ -370,22 +418,6 @@ def a_rebuild_accepts_only_a_setup_that_fits_the_columns(shop: Shop) -> None:
     shop.sql("ALTER TABLE balances ADD name text DEFAULT 'x';\nCREATE INDEX i ON balances (name)")
     expect("warning" not in shop.project(*both, says=("was not run",)), "the trial failed")
     expect_equal(shop.sql("SELECT * FROM balances;\nDROP INDEX i"), [["ann", "1", "x"]])
-
-
-@in_both
-def a_view_that_a_rebuild_would_break_can_move_into_setup(shop: Shop) -> None:
-    shop.move(ann=1)
-    shop.project()
-    shop.sql(f"CREATE VIEW total AS {TOTAL};\nCREATE VIEW other AS SELECT 1")
-    shop.write(FILE.replace("cents", "sum").replace("data.sum", "data.cents"))
-    said = shop.project("--rebuild", status=FAILED, says=("total", "add them to 'setup'"))
-    expect_equal(said.count("removes"), 1, said)
-    renamed = shop.file.read_text(encoding="utf-8")
-    for view, status in ("other", FAILED), ("total", 0):
-        setup = f"  CREATE VIEW {view} AS SELECT sum FROM balances\nevents:"
-        shop.write(renamed.replace("[balances]", f"[balances, {view}]").replace("events:", setup))
-        shop.project("--rebuild", status=status)
-    expect_equal(shop.sql("SELECT * FROM total"), [["1"]])
 
 
 @test
@@ -529,7 +561,7 @@ events:
     - INSERT INTO items VALUES (currval(pg_get_serial_sequence('orders', 'id')))
 """)
         for _ in range(2):
-            shop.project("--rebuild")
+            shop.project("--rebuild", *(["--drop"] if more else []))
             expect_equal(shop.sql("TABLE items ORDER BY 1"), [[str(first)], [str(first + 1)]])
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A rebuild gives the rows of a first run, and harms nothing else without asking."""
+"""A rebuild gives the rows of a first run, and keeps all else unless it has --drop."""
 
 from __future__ import annotations
 
@@ -8,6 +8,7 @@ import dataclasses
 import functools
 import json
 import pathlib
+import re
 import sqlite3
 
 from harness import link_tools
@@ -28,7 +29,7 @@ def postgres() -> Postgres:
 
 @dataclasses.dataclass
 class Schema:
-    """The rows are rebuilt with the same file, and then with a column in place of /*more*/."""
+    """The rows are rebuilt with the same file, with --drop, and with a column for /*more*/."""
 
     name: str
     setup: str = ""
@@ -38,7 +39,8 @@ class Schema:
     event: str = "INSERT INTO notes (body) VALUES (:data)"
     rows: str = "SELECT body FROM notes ORDER BY 1"
     others: str = "SELECT 1"  # a query for what must stay as it is
-    asks: tuple[str, ...] = ()  # what the new column would cost
+    refusal: str = ""  # of --drop
+    added: str = "SELECT 1 WHERE false"  # a query with a row for each thing that only --drop loses
 
 
 PLAIN = "CREATE TABLE notes (body text PRIMARY KEY /*more*/)"
@@ -59,6 +61,9 @@ TRIGGERS = """CREATE TRIGGER added AFTER INSERT ON notes BEGIN
       INSERT INTO search (search, rowid, body) VALUES ('delete', old.id, old.body); END"""
 INDEXED = f"{Schema.event}; INSERT INTO search (rowid, body) VALUES (last_insert_rowid(), :data)"
 FOUND = "SELECT count(*) FROM search('ann OR bob')"
+FAMILY = f"{PLAIN}; CREATE TABLE replies (body text REFERENCES notes ON DELETE RESTRICT)"
+REPLIED = f"{Schema.event}; INSERT INTO replies VALUES (:data)"
+REPLIES = "SELECT body FROM replies ORDER BY 1"
 
 IN_SQLITE = [
     Schema(
@@ -70,7 +75,22 @@ IN_SQLITE = [
         others="SELECT min(id) > 500 FROM notes",
     ),
     Schema("ids of setup", NOTES, rows=IDS),
-    Schema("an added index", PLAIN, after="CREATE INDEX i ON notes (body)", asks=("index i",)),
+    Schema(
+        "an added index and trigger",
+        PLAIN,
+        after="""CREATE INDEX i ON notes (body);
+            CREATE TRIGGER t AFTER UPDATE ON notes BEGIN DELETE FROM notes; END""",
+        added="SELECT name FROM sqlite_master WHERE name IN ('i', 't')",
+    ),
+    Schema(
+        "a trigger of another table",
+        PLAIN,
+        after="""CREATE TABLE users (name);
+            CREATE TRIGGER tidy AFTER DELETE ON users BEGIN DELETE FROM "Notes"; END""",
+        refusal="the trigger tidy names it",
+    ),
+    Schema("an added full-text index", NOTES, after=FTS, refusal="the table search names it"),
+    Schema("children first", FAMILY, tables="replies, Notes", event=REPLIED, rows=REPLIES),
     Schema(
         "FTS5 over a view",
         before=f"{NOTES}; CREATE VIEW seen AS SELECT * FROM notes; {FTS.replace('notes', 'seen')}",
@@ -129,15 +149,37 @@ IN_POSTGRES = [
             REVOKE DELETE ON notes FROM staff""",
         tables="notes, names",
         rows=IDS,
-        others=GRANTS,
+        added="SELECT 1 WHERE NOT has_table_privilege('anon', 'names', 'SELECT')",
+    ),
+    Schema("children first", FAMILY, tables="replies, Notes", event=REPLIED, rows=REPLIES),
+    Schema(
+        "views of views",
+        f"{PLAIN}; CREATE VIEW a AS SELECT body FROM notes; CREATE VIEW b AS TABLE a",
+        tables="b, a, notes",
+        rows="TABLE b ORDER BY 1",
     ),
     Schema(
-        "Supabase, with fewer default privileges",
-        f"{PLAIN}; GRANT SELECT ON notes TO staff",
-        before=SUPABASE,
-        after="ALTER DEFAULT PRIVILEGES IN SCHEMA public REVOKE SELECT ON TABLES FROM anon",
-        others=GRANTS,
-        asks=("SELECT on notes to anon",),
+        "an added view of a view",
+        f"{PLAIN}; CREATE VIEW a AS SELECT body FROM notes",
+        after="CREATE MATERIALIZED VIEW report AS TABLE a",
+        tables="notes, a",
+        others="TABLE report",
+        refusal="the view report depends on it",
+    ),
+    Schema(
+        "an added function",
+        PLAIN,
+        after="CREATE FUNCTION size() RETURNS int RETURN (SELECT count(*) FROM notes)",
+        others="SELECT size()",
+        refusal="function size() depends on",
+    ),
+    Schema(
+        "a policy that a migration has narrowed",
+        f"""{PLAIN}; ALTER TABLE notes ENABLE ROW LEVEL SECURITY; GRANT SELECT ON notes TO anon;
+            CREATE POLICY own ON notes USING (true)""",
+        after="ALTER POLICY own ON notes USING (body = 'ann')",
+        others="SET ROLE anon; SELECT body FROM notes",
+        refusal="it has row security",
     ),
     Schema(
         "a setup that cleans up itself",
@@ -160,46 +202,40 @@ IN_POSTGRES = [
             CREATE PUBLICATION supabase_realtime FOR TABLE notes""",
         rows=IDS,
         others=GRANTS,
-        asks=("the row security", "forced row security", "policy own", "replica identity",
-              "USAGE on notes_id_seq", "comment on notes.body", "supabase_realtime"),
+        refusal="the publication supabase_realtime",
     ),
     Schema(
         "settings of a migration",
         SERIAL,
         after="""ALTER TABLE notes ALTER body SET DEFAULT 'x', ALTER body SET NOT NULL,
             SET (fillfactor = 70)""",
-        asks=("DEFAULT 'x'", "NOT NULL of notes.body", "fillfactor=70"),
+        added="SELECT reloptions FROM pg_class WHERE relname = 'notes' AND reloptions NOTNULL",
     ),
     Schema(
         "a published table without a key",
         "CREATE TABLE notes (id serial, body text /*more*/)",
         before="CREATE PUBLICATION p FOR ALL TABLES",
         rows=IDS,
+        refusal="the publication p",
     ),
-    Schema("a publication that nobody reads", PLAIN, before="CREATE PUBLICATION p FOR ALL TABLES"),
+    Schema(
+        "a published partition",
+        f"{PLAIN} PARTITION BY LIST (body); CREATE TABLE rest PARTITION OF notes DEFAULT",
+        after="CREATE PUBLICATION p FOR TABLE notes WITH (publish_via_partition_root)",
+        tables="rest, notes",
+        refusal="cannot drop rest, because it is in the publication p",
+    ),
     Schema(
         "types and a sequence of setup",
         f"""CREATE TYPE mood AS ENUM ('good'); CREATE DOMAIN moods AS mood[];
             CREATE SEQUENCE numbers START 7; {NUMBERED}; ALTER TABLE notes ADD moods moods""",
-        before=SUPABASE,
-        after="REVOKE ALL ON numbers FROM anon",
         rows=IDS,
-        others=GRANTS,
     ),
     Schema(
         "types that a migration has changed",
         f"CREATE TYPE mood AS ENUM ('good'); CREATE DOMAIN word AS text; {PLAIN}",
         after="ALTER TYPE mood ADD VALUE 'bad'; ALTER DOMAIN word ADD CHECK (VALUE <> '')",
-        others="SELECT enum_range(NULL::mood)",
-        asks=("'bad' of the type mood", "of the type word"),
-    ),
-    Schema(
-        "a view that obeys policies, with the record of version 1.2.0",
-        f"{PLAIN}; CREATE VIEW names AS SELECT body FROM notes",
-        after="""ALTER VIEW names SET (security_barrier);
-            DELETE FROM weir_definitions WHERE line LIKE 'made %setting%'""",
-        tables="notes, names",
-        asks=("security_barrier",),
+        added="SELECT 1 FROM pg_enum WHERE enumlabel = 'bad'",
     ),
     Schema(
         "a default that reads its table",
@@ -236,8 +272,7 @@ IN_POSTGRES = [
         after="""CREATE SEQUENCE notes_c_seq OWNED BY notes.c; SELECT setval('notes_c_seq', 500);
             CREATE SEQUENCE numbers OWNED BY notes."No"; SELECT setval('numbers', 500)""",
         rows='SELECT id, "No", body FROM notes ORDER BY 1',
-        others=f"{NUMBER} UNION ALL SELECT last_value >= 500 FROM notes_c_seq",
-        asks=("the sequence numbers",),
+        added="SELECT sequencename FROM pg_sequences WHERE last_value >= 500",
     ),
     Schema("a renamed id", f"{SERIAL.replace('id', 'n')}; ALTER TABLE notes RENAME n TO id",
            rows=IDS),
@@ -246,7 +281,7 @@ IN_POSTGRES = [
         f"{PLAIN} PARTITION BY LIST (body); CREATE TABLE rest PARTITION OF notes DEFAULT",
         after="CREATE TABLE ada PARTITION OF notes FOR VALUES IN ('ada')",
         tables="notes, rest",
-        asks=("partition ada",),
+        refusal="the table ada depends on it",
     ),
 ]  # fmt: skip
 
@@ -280,12 +315,11 @@ class Project:
         elif text:
             self.sql(text)
 
-    def run(self, *options: str, asks: tuple[str, ...] = ()) -> None:
+    def run(self, *options: str, refusal: str = "") -> None:
         ended = once(self.node, *self.arguments, *options, status=None)
         said = ended.stderr
-        expect_equal(ended.status, 1 if asks else 0, f"{self.schema.name}: {said}")
-        for words in (*asks, "--yes") if asks else ():
-            expect(words in said, f"{self.schema.name}: it did not say {words!r}", said)
+        expect_equal(ended.status, 1 if refusal else 0, f"{self.schema.name}: {said}")
+        expect(refusal in said, f"{self.schema.name}: it did not say {refusal!r}", said)
         expect("warning" not in said, self.schema.name, said)
 
 
@@ -299,16 +333,25 @@ def check_rule(project: Project) -> None:
     schema = project.schema
     project.run()
     project.migrate(schema.after)
-    first = project.sql(schema.rows), project.sql(schema.others)
+    first = [project.sql(query) for query in (schema.rows, schema.others, schema.added)]
     expect(first[0] not in ([], [["0"]]), f"{schema.name}: no rows")
-    for more in ("", ", more text") if schema.setup else ("",):
-        project.write(more)
-        project.run("--rebuild", asks=schema.asks if more else ())
-        expect_equal((project.sql(schema.rows), project.sql(schema.others)), first, schema.name)
-    if schema.asks:
-        project.migrate("ALTER TABLE notes ADD more text")
-        project.run("--rebuild", "--accept-changes")
-        expect_equal((project.sql(schema.rows), project.sql(schema.others)), first, schema.name)
+    expect_equal(bool(first[2]), schema.added != Schema.added, f"{schema.name}: what was added")
+
+    def rebuild(*options: str, refusal: str = "") -> None:
+        project.run("--rebuild", *options, refusal=refusal)
+        now = [project.sql(query) for query in (schema.rows, schema.others, schema.added)]
+        expect_equal(now, first, schema.name)
+
+    rebuild()
+    if not schema.setup:
+        rebuild("--drop", refusal="--drop needs 'setup'")
+        return
+    project.write(", more text")
+    rebuild("--yes", refusal="'setup' has changed")
+    project.migrate("ALTER TABLE notes ADD more text")
+    rebuild("--accept-changes", "--yes")
+    first[2] = first[2] if schema.refusal else []
+    rebuild("--drop", "--yes", refusal=schema.refusal)
 
 
 @test
@@ -339,7 +382,7 @@ def a_rebuild_fills_a_new_full_text_index(folder: str) -> None:
 
 @test
 def a_rebuild_indexes_no_rows_of_a_table_that_it_does_not_fill(folder: str) -> None:
-    """It refuses, unless `setup` can create the index again."""
+    """It refuses, unless --drop can create the index again."""
     node = start(folder)
     notes = f"{NOTES}; INSERT INTO notes (body) VALUES ('ann'), ('bob'), ('bob')"
     event = """INSERT INTO search (rowid, body)
@@ -352,7 +395,11 @@ def a_rebuild_indexes_no_rows_of_a_table_that_it_does_not_fill(folder: str) -> N
     project.run()
     expect_equal(project.sql(FOUND), [["2"]])
     schema = dataclasses.replace(schema, name="an index of setup", setup=FTS, before=notes)
-    check_rule(Project(node, schema, f"sqlite:{folder}/1"))
+    project = Project(node, schema, f"sqlite:{folder}/1")
+    project.run()
+    project.run("--rebuild", refusal="add --drop")
+    project.run("--rebuild", "--drop")
+    expect_equal(project.sql(FOUND), [["2"]])
 
 
 @slow_test
@@ -360,22 +407,18 @@ def a_setup_that_cannot_run_twice_is_told_how(folder: str) -> None:
     schema = Schema("a function", f"{PLAIN}; CREATE FUNCTION one() RETURNS int RETURN 1")
     project = Project(start(folder), schema, postgres().create_database())
     project.run()
-    project.write(", more text")
-    said = once(project.node, *project.arguments, "--rebuild", status=1).stderr
-    expect("write CREATE OR REPLACE" in said, "no advice", said)
+    project.run("--rebuild", "--drop", refusal="write CREATE OR REPLACE")
 
 
 @slow_test
-def setup_may_give_up_its_own_settings(folder: str) -> None:
-    """The second time, the record lacks them, as that of version 1.2.0 does."""
-    project = Project(start(folder), Schema("settings", PLAIN), postgres().create_database())
-    for forget in "", "DELETE FROM weir_definitions WHERE line LIKE '%setting%'":
-        project.write(", more int NOT NULL DEFAULT 7")
-        project.run("--rebuild")
-        project.migrate(forget)
-        project.write(", more int")
-        project.run("--rebuild")
-        expect_equal(project.sql("SELECT count(*), count(more) FROM notes"), [["2", "0"]])
+def a_type_outlives_a_table_that_was_dropped_by_hand(folder: str) -> None:
+    schema = Schema("a type", f"CREATE TYPE mood AS ENUM ('good'); {PLAIN}")
+    project = Project(start(folder), schema, postgres().create_database())
+    project.run()
+    project.migrate("DROP TABLE notes")
+    project.run("--rebuild", refusal="add --drop")
+    project.run("--rebuild", "--drop")
+    expect_equal(project.sql(schema.rows), [["ann"], ["bob"]])
 
 
 @slow_test
@@ -383,7 +426,7 @@ def an_added_serial_column_restarts_only_if_setup_has_it(folder: str) -> None:
     project = Project(start(folder), Schema("serial", SERIAL), postgres().create_database())
     project.run()
     project.migrate("ALTER TABLE notes ADD s serial; SELECT setval('notes_s_seq', 5000)")
-    project.run("--rebuild", asks=("column notes.s", "--accept-changes --rebuild"))
+    project.run("--rebuild", refusal="the columns have changed")
     for more, first in ("", "5001"), (", s serial", "1"):
         project.write(more)
         project.run("--rebuild", "--accept-changes")
@@ -391,44 +434,17 @@ def an_added_serial_column_restarts_only_if_setup_has_it(folder: str) -> None:
 
 
 @slow_test
-def a_subscriber_follows_a_table_that_leaves_its_publication_and_returns(folder: str) -> None:
-    server = postgres()
-    project = Project(start(folder), Schema("listed", PLAIN), server.create_database())
-    project.run()
-    replica = server.create_database()
-    server.sql(replica, f"{PLAIN}; INSERT INTO notes VALUES ('old')")
-    project.sql("CREATE PUBLICATION p FOR TABLE notes")
-    project.sql("SELECT pg_create_logical_replication_slot('listed', 'pgoutput')")
-    subscribe = f"CREATE SUBSCRIPTION listed CONNECTION '{project.url}' PUBLICATION p"
-    server.sql(replica, f"{subscribe} WITH (create_slot = false, copy_data = false)")
-
-    def rebuild(setup: str, asks: tuple[str, ...], rows: list[list[str]]) -> None:
-        project.schema.setup = setup
-        project.write(", CHECK (true)")
-        project.run("--rebuild", asks=asks)
-        if asks:
-            project.run("--rebuild", "--yes")
-        wait_until(lambda: server.sql(replica, Schema.rows) == rows, "the replica", 20)
-
-    listed = f"{PLAIN}; ALTER PUBLICATION p ADD TABLE notes"
-    rebuild(listed, (), [["ann"], ["bob"]])
-    rebuild(PLAIN, ("empties notes at the subscribers of the publication p",), [])
-    rebuild(listed, ("must be empty",), [["ann"], ["bob"]])
-    server.sql(replica, "DROP SUBSCRIPTION listed")
-
-
-@slow_test
 def a_subscriber_gets_the_rebuilt_rows_once(folder: str) -> None:
     """The table `log` has no key, so PostgreSQL refuses to publish a DELETE."""
     server, node = postgres(), start(folder)
-    setup = f"{PLAIN}; CREATE TABLE log (body text)"
+    setup = f"{PLAIN}; CREATE TABLE log (body text); INSERT INTO log VALUES ('seed')"
     event = f"{Schema.event}; INSERT INTO log VALUES (:data)"
     schema = Schema("published", setup, tables="notes, log", event=event)
     project = Project(node, schema, server.create_database())
     project.run()
     replica = server.create_database()
     server.sql(replica, server.run("pg_dump", "--schema-only", project.url))
-    project.sql("""CREATE PUBLICATION everything FOR ALL TABLES;
+    project.sql("""CREATE PUBLICATION everything FOR TABLE notes, log;
         SELECT pg_create_logical_replication_slot('replica', 'pgoutput')""")
     subscribe = f"CREATE SUBSCRIPTION replica CONNECTION '{project.url}' PUBLICATION everything"
     server.sql(replica, f"{subscribe} WITH (create_slot = false, copy_data = false)")
@@ -439,29 +455,34 @@ def a_subscriber_gets_the_rebuilt_rows_once(folder: str) -> None:
         rows = "SELECT body FROM notes UNION ALL TABLE log ORDER BY 1"
         wait_until(lambda: server.sql(replica, rows) == project.sql(rows), "the replica", 20)
 
-    for more in "", ", CHECK (true)":
-        project.write(more)
-        project.run("--rebuild")
+    for actions, truncated in ("delete, truncate", ["log"]), ("truncate", ["log", "notes"]):
+        project.sql(f"ALTER PUBLICATION everything SET (publish = 'insert, {actions}')")
+        said = once(node, *project.arguments, "--rebuild").stderr
+        expect_equal(re.findall(r"truncates public.(\w+)", said), truncated, said)
         expect_replicated()
-    project.write(", more text")
-    project.run("--rebuild", asks=("subscriber that lacks the column notes.more",))
-    server.sql(replica, "ALTER TABLE notes ADD more text")
-    project.run("--rebuild", "--yes")
-    expect_replicated()
+    expect_equal(project.sql("SELECT count(*) FROM log WHERE body = 'seed'"), [["1"]])
     project.sql("ALTER PUBLICATION everything SET (publish = 'insert')")
-    for more in ", more text", "":
-        project.write(more)
-        project.run("--rebuild", asks=("publication everything",))
+    project.run("--rebuild", refusal="publication everything, which does not publish DELETE")
+
+    # With a rule, the table can have no copy, so it would be truncated for the whole rebuild.
+    project.sql("""ALTER PUBLICATION everything SET (publish = 'insert, delete, truncate');
+        CREATE RULE quiet AS ON UPDATE TO log DO INSTEAD NOTHING""")
+    project.run("--rebuild", refusal="REPLICA IDENTITY")
+    for url in project.url, replica:
+        server.sql(url, "ALTER TABLE log REPLICA IDENTITY FULL")
+    project.run("--rebuild")
+    expect_replicated()
     server.sql(replica, "DROP SUBSCRIPTION replica")
 
 
 @slow_test
 def a_long_reader_delays_only_the_last_step(folder: str) -> None:
-    event = f"SELECT pg_advisory_xact_lock_shared(1), nextval('runs'); {Schema.event}"
-    schema = Schema("read", PLAIN, before="CREATE SEQUENCE runs", event=event)
+    """The published table has a key, but is truncated together with its child, which has none."""
+    event = f"SELECT pg_advisory_xact_lock_shared(1), nextval('runs'); {REPLIED}"
+    before = "CREATE SEQUENCE runs; CREATE PUBLICATION p FOR ALL TABLES"
+    schema = Schema("read", FAMILY, before, tables="notes, replies", event=event)
     project = Project(start(folder), schema, postgres().create_database())
     project.run()
-    project.write(", more text")
     reader = postgres().session(project.url)
     reader.popen.stdin.write(b"SELECT 'closed' FROM pg_advisory_lock(1);\n")
     reader.stdout.wait_line("closed", WAIT_SECONDS)
@@ -475,17 +496,17 @@ def a_long_reader_delays_only_the_last_step(folder: str) -> None:
                      [["ann"], ["bob"]])  # fmt: skip
     reader.kill()
     rebuild.expect_exit(0)
-    expect_equal(project.sql("SELECT count(more), max(last_value) FROM notes, runs"), [["0", "4"]])
+    expect_equal(project.sql("SELECT count(*), max(last_value) FROM notes, runs"), [["2", "4"]])
 
 
 @slow_test
 def a_rebuild_gives_way_to_a_reader_that_waits_for_it(folder: str) -> None:
     """PostgreSQL cannot see this deadlock, since the rebuild waits without requesting a lock."""
     event = f"SELECT pg_advisory_xact_lock_shared(1); SELECT FROM prices; {Schema.event}"
-    schema = Schema("a migration", PLAIN, before="CREATE TABLE prices ()", event=event)
+    before = "CREATE TABLE prices (); CREATE PUBLICATION p FOR ALL TABLES"
+    schema = Schema("a migration", "CREATE TABLE notes (body text)", before, event=event)
     project = Project(start(folder), schema, postgres().create_database())
     project.run()
-    project.write(", more text")
     migration = postgres().session(project.url)
     migration.popen.stdin.write(b"SELECT 'closed' FROM pg_advisory_lock(1);\n")
     migration.stdout.wait_line("closed", WAIT_SECONDS)
@@ -496,8 +517,24 @@ def a_rebuild_gives_way_to_a_reader_that_waits_for_it(folder: str) -> None:
     rebuild.wait_said(r"waiting for .* process \d+")
     migration.popen.stdin.write(b"ALTER TABLE prices ADD cents int; COMMIT;\n")
     rebuild.expect_exit(0)
-    expect_equal(project.sql("SELECT count(*), count(more) FROM notes"), [["2", "0"]])
+    expect_equal(project.sql("SELECT count(*) FROM notes"), [["2"]])
     expect_equal(project.sql("SELECT count(cents) FROM prices"), [["0"]])
+    migration.kill()
+
+
+@slow_test
+def dropping_waits_for_a_migration_and_then_sees_its_policy(folder: str) -> None:
+    project = Project(start(folder), Schema("secured", PLAIN), postgres().create_database())
+    project.run()
+    migration = postgres().session(project.url)
+    migration.popen.stdin.write(b"BEGIN; SELECT 'read' FROM notes LIMIT 1;\n")
+    migration.stdout.wait_line("read", WAIT_SECONDS)
+    rebuild = Connector(project.node, *project.arguments, "--rebuild", "--drop", "--once")
+    rebuild.wait_said(r"waiting for .* process \d+")
+    expect_equal(project.sql("BEGIN; LOCK notes IN ACCESS SHARE MODE NOWAIT; TABLE notes"),
+                 [["ann"], ["bob"]])  # fmt: skip
+    migration.popen.stdin.write(b"ALTER TABLE notes ENABLE ROW LEVEL SECURITY; COMMIT;\n")
+    rebuild.expect_exit(1, "it has row security")
     migration.kill()
 
 
@@ -511,8 +548,8 @@ def only_a_lock_makes_a_rebuild_repeat_its_step(folder: str) -> None:
         CREATE FUNCTION fail() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
           IF nextval('tries') = 1 THEN RAISE deadlock_detected; END IF; RAISE disk_full; END $$;
         CREATE EVENT TRIGGER fail ON sql_drop EXECUTE FUNCTION fail()""")
-    rebuild = Connector(project.node, *project.arguments, "--rebuild", "--once")
-    rebuild.wait_said("waiting to replace the tables: PostgreSQL: deadlock_detected")
+    rebuild = Connector(project.node, *project.arguments, "--rebuild", "--drop", "--once")
+    rebuild.wait_said("waiting to lock the tables: PostgreSQL: deadlock_detected")
     rebuild.wait_said("disk_full; trying again")
     rebuild.expect_exit(CANNOT_CONNECT)
     expect_equal(project.sql("TABLE notes"), [["ann"], ["bob"]])

@@ -19,7 +19,7 @@ def no_row_piles_up_versions_and_no_statement_misses_a_table(folder: str) -> Non
     )
     for changed in text, text, text.replace("bytes bigint", "bytes numeric"):
         shop.write(changed)
-        shop.project("--rebuild")
+        shop.project("--rebuild", *([] if changed == text else ["--drop"]))
         [[cents, size]] = shop.sql("SELECT cents, bytes FROM sizes")
         expect(cents == "12000" and int(size) < 12000 * 40, "the versions piled up", cents, size)
     shop.write(changed.replace("SELECT account,", "SELECT 'nobody',"))
@@ -66,7 +66,7 @@ events:
         first = shop.sql(rows)
         for changed in [text] if reason else [text, text.replace("size bigint", "size int")]:
             shop.write(changed)
-            said = shop.project(*name, "--rebuild")
+            said = shop.project(*name, "--rebuild", *([] if changed == text else ["--drop"]))
             expect_equal(shop.sql(rows), first, table)
             [[size]] = shop.sql(f"SELECT max(size) FROM {table}")
             if reason:
@@ -100,7 +100,7 @@ def a_statement_timeout_limits_only_the_statements_of_events(folder: str) -> Non
     expect_equal(shop.sql(TOTAL), [["110"]])
     limit = "(SELECT setting::int FROM pg_settings WHERE name = 'statement_timeout')"
     shop.write(FILE.replace(":data.cents", limit))
-    shop.project("--rebuild")
+    shop.project("--rebuild", "--drop")
     expect_equal(shop.sql("SELECT DISTINCT cents FROM balances"), [["1000"]])
 
 
@@ -128,7 +128,7 @@ events:
     WHERE locktype = 'object' AND pid = pg_backend_pid()
     UNION SELECT 'size', pg_relation_size('balances')
 """)
-        shop.project("--rebuild")
+        shop.project("--rebuild", "--drop")
         cents, locks, size = (int(row.split()[1]) for row in shop.rows())
         expect(cents == 12000 and locks < 400 and size < 12000 * 40, "a pile", cents, locks, size)
         entries = shop.sql("SELECT cents FROM entries WHERE k0 = 'ann' ORDER BY 1")

@@ -16,6 +16,7 @@ import sqlite3
 from collections.abc import Iterator
 
 from harness.cluster import Cluster, Member
+from harness.connectors import once, sqlite_rows
 from harness.released import extract
 from harness.weir_test import SERVER, expect_equal, main, run_weir, test, wait_until
 
@@ -96,6 +97,24 @@ def the_backup_is_restored_and_the_projections_continue(folder: str) -> None:
     node = restore(folder, old)
     check_contents(node, old)
     check_continuation(node, old)
+
+
+@test
+def tables_without_a_record_are_rebuilt_and_dropped(folder: str) -> None:
+    old = unpack(folder)
+    node = restore(folder, old)
+    clicks = len(node.events("-n", "/clicks/*"))
+    database = old / "shop.db"
+    recorded = database.read_bytes()
+    for drop, indexes in ((), [("added",)]), (("--drop",), []):
+        database.write_bytes(recorded)
+        sqlite_rows(database, "CREATE INDEX added ON balances (cents)")
+        for source in (str(old / "balances.yaml"),), ("-n", "/clicks/*"):
+            once(node, "project", *source, "--to", f"sqlite:{database}", "--rebuild", *drop)
+        expect_equal(sqlite_rows(database, "SELECT * FROM balances"), [("7", 111)])
+        expect_equal(sqlite_rows(database, "SELECT count(*) FROM weir_events"), [(clicks,)])
+        found = sqlite_rows(database, "SELECT name FROM sqlite_master WHERE name = 'added'")
+        expect_equal(found, indexes)
 
 
 @test

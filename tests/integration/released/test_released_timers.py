@@ -71,7 +71,7 @@ def check_followers_continue(node: Member, old: pathlib.Path) -> None:
     deposit = ("--expect", "21", "--attr", "type=Deposited")
     node.produce("/accounts/7", '{"cents":1000}', options=deposit)
     project = ("project", str(old / "balances.yaml"), "--to", f"sqlite:{old / 'shop.db'}", "--once")
-    for options in (), ("--rebuild",):
+    for options in (), ("--rebuild",), ("--rebuild", "--drop"):
         node.weir(*project, *options)
         expect_equal(sqlite_rows(old / "shop.db", "SELECT * FROM balances"), [("7", 1111)])
     node.weir("subscriptions", "set", "mail", "--resume")
