@@ -127,6 +127,7 @@ integration_tests = {
     'connect_webhook': 300,
     'connectors_page': 300,
     'projection_life': 400,
+    'projection_postgres_18': 400,
     'projection_schemas': 300,
     'projection_shadows': 300,
     'projection_values': 180,

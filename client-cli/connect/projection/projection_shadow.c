@@ -378,9 +378,12 @@ static enum run_outcome create_spares(struct projection *projection)
 
 enum run_outcome shadows_create(struct projection *projection)
 {
+    // In PostgreSQL 18, a scan that reads far ahead pins all buffers for temporary tables, and
+    // leaves none for writing. Every platform accepts 0.
+    enum run_outcome outcome =
+        projection_execute(projection, "SET LOCAL effective_io_concurrency = 0");
     // The keys are described first, while the bare names in them still mean the real tables.
     LINES alterations = {0};
-    enum run_outcome outcome = RUN_OK;
     for (size_t i = 0; outcome == RUN_OK && i < projection->shadows_count; i++) {
         const struct shadow *shadow = &projection->shadows[i];
         outcome =

@@ -1,4 +1,4 @@
-"""A private PostgreSQL server on loopback, from the distribution's programs.
+"""A private PostgreSQL server on loopback, from the distribution's programs or conda-forge's.
 
 The user `weir` is a superuser and needs no password. All other users need theirs.
 """
@@ -14,10 +14,12 @@ import shutil
 import signal
 import subprocess
 import tempfile
+from collections.abc import Iterator
 
+from harness.conda import conda_install
 from harness.weir_test import ENVIRONMENT, Process, Skip, expect, free_port, wait_until
 
-LOGINS = "host all weir 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n"
+LOGINS = "host all,replication weir 127.0.0.1/32 trust\nhost all all 127.0.0.1/32 scram-sha-256\n"
 PSQL_OPTIONS = ("--no-psqlrc", "--quiet", "--tuples-only", "--csv", "--set=ON_ERROR_STOP=1")
 
 # The developer's own settings must not lead a test to another server.
@@ -26,10 +28,20 @@ for variable in [name for name in ENVIRONMENT if name.startswith("PG")]:
 csv.field_size_limit(1 << 30)
 
 
+@contextlib.contextmanager
+def postgres_18() -> Iterator[str]:
+    """Yields a folder of programs. It is outside the tree, which the server's user may not read."""
+    with tempfile.TemporaryDirectory(prefix="weir-postgres-", dir="/var/tmp") as folder:
+        pathlib.Path(folder).chmod(0o755)
+        conda_install(f"{folder}/18", "postgresql=18.4")
+        yield f"{folder}/18/bin"
+
+
 class Postgres:
     """Starts on entry. A restart keeps the port and the data, and applies `settings`."""
 
-    def __init__(self, settings: dict[str, str] | None = None) -> None:
+    def __init__(self, settings: dict[str, str] | None = None, programs: str = "") -> None:
+        self.programs = programs
         self.port = free_port()
         self.settings = {
             "port": str(self.port),
@@ -57,13 +69,12 @@ class Postgres:
         self.end(signal.SIGQUIT)
         shutil.rmtree(self.folder, ignore_errors=True)
 
-    @staticmethod
-    def program(name: str) -> str:
+    def program(self, name: str) -> str:
         servers = glob.glob("/usr/lib/postgresql/*/bin/postgres")
         if not servers:
             raise Skip("PostgreSQL is not installed")
         newest = max(servers, key=lambda path: float(path.split("/")[4]))
-        return os.path.join(os.path.dirname(newest), name)
+        return os.path.join(self.programs or os.path.dirname(newest), name)
 
     def run(self, name: str, *arguments: str, text: str = "", user: str | None = None) -> str:
         ended = subprocess.run(
@@ -80,6 +91,14 @@ class Postgres:
         options = ("--username=weir", "--encoding=UTF8", "--locale=C", "--no-sync")
         self.run("initdb", *options, self.data, user=self.user)
         pathlib.Path(self.data, "pg_hba.conf").write_text(LOGINS, encoding="ascii")
+
+    def follow(self, primary: "Postgres") -> None:
+        """Replaces the data with a copy of the primary's, and goes on as its standby."""
+        self.kill()
+        shutil.rmtree(self.data)
+        options = ("--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--pgdata", self.data)
+        self.run("pg_basebackup", *options, "--dbname", primary.url("postgres"), user=self.user)
+        self.start()
 
     def start(self) -> None:
         log = pathlib.Path(self.folder, "log")

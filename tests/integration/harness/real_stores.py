@@ -5,11 +5,10 @@ import fcntl
 import http.client
 import os
 import pathlib
-import shutil
-import subprocess
 
+from harness.conda import conda_install
 from harness.s3_server import ACCESS_KEY, SECRET_KEY, signed_headers, store_env
-from harness.weir_test import ROOT, Process, Skip, expect, free_port, wait_until
+from harness.weir_test import ROOT, Process, expect, free_port, wait_until
 
 CONDA = os.path.join(ROOT, "build-conda")
 PACKAGES = ("minio-server", "seaweedfs", "duckdb-cli")
@@ -21,15 +20,7 @@ def conda_program(name: str) -> str:
     with open(__file__, "rb") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not os.path.exists(done):
-            if not shutil.which("micromamba"):
-                raise Skip(f"micromamba is not installed, so there is no {name}")
-            shutil.rmtree(CONDA, ignore_errors=True)
-            command = ["micromamba", "create", "--yes", "--quiet", "--prefix", CONDA]
-            command += ["--override-channels", "--channel", "conda-forge", *PACKAGES]
-            result = subprocess.run(
-                command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False
-            )
-            expect(result.returncode == 0, f"micromamba cannot install {name}:\n{result.stderr}")
+            conda_install(CONDA, *PACKAGES)
             with open(done, "wb"):
                 pass
     return os.path.join(CONDA, "bin", name)
