@@ -182,7 +182,7 @@ void weir_free(struct weir *weir)
     buffer_deinit(&weir->after);
     buffer_deinit(&weir->reads);
     buffer_deinit(&weir->gone_text);
-    buffer_deinit(&weir->made.seals);
+    buffer_deinit(&weir->made.texts.seals);
     free(weir);
 }
 

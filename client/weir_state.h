@@ -10,6 +10,7 @@
 #include "client/weir.h"
 #include "proto/base/list.h"
 #include "proto/model/cluster/uuid.h"
+#include "proto/model/reading/position_resume.h"
 
 enum { WEIR_QUIET = 100 }; // positive outcome of steps: nothing to hand out, go on
 
@@ -27,10 +28,8 @@ struct connection_news {
     struct weir_connection news;
     char cluster[UUID_TEXT_LENGTH + 1];
     char node[UUID_TEXT_LENGTH + 1];
-    char formers[FORMER_CLUSTERS_MAX][UUID_TEXT_LENGTH + 1];
-    const char *former_texts[FORMER_CLUSTERS_MAX];
-    struct buffer seals; // holds the texts
-    const char *seals_texts[FORMER_CLUSTERS_MAX];
+    struct lineage lineage;
+    struct lineage_texts texts; // of `lineage`
     struct reason reason;
 };
 

@@ -42,7 +42,7 @@ static int consume(struct weir *weir, uint64_t subscription)
                 fprintf(stderr, "%s\n", notice->end->text);
                 return 1;
             }
-            if (weir_cursor(weir, subscription, &cursor) == 0) {
+            if (weir_resume_cursor(weir, subscription, &cursor) == 0) {
                 printf("%s\n", cursor);
             }
             return 0;

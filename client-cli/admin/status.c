@@ -9,6 +9,7 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
+#include "proto/model/reading/opaque_cursor.h"
 
 static const struct syntax status_syntax = {
     .uses = {{&report_option_set}},
@@ -194,10 +195,13 @@ static int print(enum format format, struct output *output, const struct weir_re
 {
     const char *cursor = "@";
     int err = weir_result_cursor(result, &cursor);
-    if (err >= 0) {
+    struct buffer text = {0};
+    if (err >= 0 && (err = cursor_to_opaque(cursor, result->status->cluster, &text)) == 0) {
+        cursor = (const char *)text.data;
         err = format == FORMAT_JSON ? print_json(output, result, cursor, access)
                                     : print_human(output, result, cursor, access);
     }
+    buffer_deinit(&text);
     return output_end(output, err);
 }
 

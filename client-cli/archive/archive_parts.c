@@ -7,13 +7,14 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/model/removal/accounted.h"
 
 // Returns `count` for an unknown cluster.
 static size_t part_of(const struct archive_parts *parts, const char *cluster)
 {
     size_t part = 0;
-    while (part < parts->count && strcmp(parts->list[part].cluster, cluster) != 0) {
+    while (part < parts->count && !cursor_names_cluster(cluster, parts->list[part].cluster)) {
         part++;
     }
     return part;

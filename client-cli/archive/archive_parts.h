@@ -22,7 +22,7 @@ void archive_parts_deinit(struct archive_parts *parts);
 int archive_parts_add_successor(struct archive_parts *parts, const char *cluster,
                                 const char *seals) MUST_CHECK;
 
-// Finds the part of a cluster. ARCHIVE_END: it has none.
+// Finds the part of a cluster, by its uuid or an opaque cursor. ARCHIVE_END: it has none.
 int archive_parts_find(struct archive_parts *parts, const char *cluster,
                        size_t *part_out) MUST_CHECK;
 

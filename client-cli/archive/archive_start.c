@@ -409,7 +409,7 @@ static int take_over(struct exporter *exporter, struct takeover *takeover)
         if (err != 0 || strcmp(exporter->cluster, takeover->ancestry.cluster) == 0) {
             return archive_status(&exporter->archive, err);
         }
-        if (strcmp(exporter->cluster, takeover->ancestor) != 0) {
+        if (strcmp(exporter->cluster, takeover->ancestry.former) != 0) {
             cli_say("%s was taken over by cluster %s: choose another location",
                     location_of(exporter), exporter->cluster);
             return STATUS_FAILURE;
@@ -426,7 +426,7 @@ static int reach_owner(struct exporter *exporter, struct freshness *freshness)
     if (status == 0) {
         status = choose_node(exporter, freshness);
     }
-    if (status == 0 && takeover.ancestor[0]) {
+    if (status == 0 && takeover.ancestry.former[0]) {
         status = take_over(exporter, &takeover);
     }
     ancestry_deinit(&takeover.ancestry);

@@ -15,27 +15,26 @@ int takeover_begin(struct takeover *takeover, struct exporter *exporter)
         cli_say("%s has no archive to take over: check the name", location);
         return STATUS_NOT_FOUND;
     }
-    int status = ancestry_ask(exporter->cli, exporter->cluster, &takeover->ancestry);
+    const struct saved_position owner = {.cursor = "@", .cluster = exporter->cluster};
+    int status = ancestry_ask(exporter->cli, owner, &takeover->ancestry);
     if (status != 0) {
         return status;
     }
-    switch (takeover->ancestry.kind) {
-    case ANCESTRY_FOREIGN:
+    switch (takeover->ancestry.verdict) {
+    case RESUME_FOREIGN:
         cli_say("%s is an archive of cluster %s, and this node's cluster does not descend from it: "
                 "name another location",
                 location, exporter->cluster);
         return STATUS_FAILURE;
-    case ANCESTRY_NOT_YET:
-        cli_say("the node is still starting or catching up: try again when it is ready");
-        return STATUS_CANNOT_CONNECT;
-    case ANCESTRY_UNTOLD:
-        cli_say("cannot take %s over: " RESUME_CURSOR_NO_SEALS, location);
+    case RESUME_WAIT:
+    case RESUME_UNTOLD:
+        cli_say("cannot take %s over: %s", location, takeover->ancestry.cause);
         return STATUS_FAILURE;
-    case ANCESTRY_SAME:
+    case RESUME_GO:
         cli_remark(exporter->cli, "%s belongs to this node's cluster already", location);
         break;
-    case ANCESTRY_ANCESTOR:
-        memcpy(takeover->ancestor, exporter->cluster, sizeof takeover->ancestor);
+    case RESUME_RESTORED_WITH_LOSS:
+    case RESUME_RESTORED:
         memcpy(exporter->cluster, takeover->ancestry.cluster, sizeof exporter->cluster);
         break;
     }
@@ -135,7 +134,7 @@ static int confirm_takeover(struct takeover *takeover, struct exporter *exporter
         return archive_status(&exporter->archive, err);
     }
     cli_say("%s passes from cluster %s to this node's cluster %s, which cannot be undone. %s",
-            location_of(exporter), takeover->ancestor, exporter->cluster,
+            location_of(exporter), takeover->ancestry.former, exporter->cluster,
             exporter->options->bucket.is_only_writer
                 ? "Stop the old cluster's exports first: with --only-writer they may overwrite it"
                 : "The old cluster's exports stop");
@@ -152,7 +151,7 @@ static int replace_marks(const struct takeover *takeover, struct exporter *expor
 {
     struct buffer takeovers = {0};
     struct buffer marks = {0};
-    if (archive_append_takeover(&takeovers, takeover->ancestor, takeover->ancestry.seals,
+    if (archive_append_takeover(&takeovers, takeover->ancestry.former, takeover->ancestry.seals,
                                 exporter->name) != 0 ||
         buffer_append(&takeovers, buffer_bytes(&exporter->takeovers)) != 0 ||
         archive_cut_gone(&marks, buffer_bytes(&exporter->marks), seals) != 0) {
@@ -190,13 +189,13 @@ static int put_takeover(const struct takeover *takeover, struct exporter *export
 
 int takeover_attempt(struct takeover *takeover, struct exporter *exporter)
 {
-    assert(takeover->ancestor[0]);
+    assert(takeover->ancestry.former[0]);
     struct archive *archive = &exporter->archive;
     struct version_vector seals = {0};
     int err = check_memory(
         exporter, version_vector_parse(bytes_of_text(takeover->ancestry.seals), &seals, NULL));
     if (err == 0 && !exporter->options->allows_duplicates) {
-        err = check_not_ahead(archive, takeover->ancestor, &seals);
+        err = check_not_ahead(archive, takeover->ancestry.former, &seals);
     }
     int status = archive_status(archive, err);
     if (status == 0 && !takeover->is_confirmed) {

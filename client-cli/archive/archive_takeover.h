@@ -6,8 +6,7 @@
 
 // Zero-initialised, nothing is to be taken over. Free `ancestry` afterwards.
 struct takeover {
-    char ancestor[EXPORT_CLUSTER_SIZE]; // the owner; "": the nodes' cluster owns the archive
-    struct ancestry ancestry;
+    struct ancestry ancestry; // `former` is the owner, or empty if the nodes' cluster is
     bool is_confirmed;
 };
 

@@ -21,12 +21,10 @@ static int ask_descent(const struct cli *cli, const struct uuid *node_cluster,
         return 0;
     }
     struct ancestry ancestry = {0};
-    int status = ancestry_ask(cli, backup_cluster(cluster).text, &ancestry);
-    if (status == 0 && ancestry.kind == ANCESTRY_NOT_YET) {
-        cli_say("the node is still starting or catching up: try again when it is ready");
-        status = STATUS_CANNOT_CONNECT;
-    }
-    *descends_out = status == 0 && ancestry.kind != ANCESTRY_FOREIGN &&
+    char name[WEIR_UUID_TEXT_SIZE];
+    uuid_format(cluster, name);
+    int status = ancestry_ask(cli, (struct saved_position){"@", name}, &ancestry);
+    *descends_out = status == 0 && ancestry.verdict != RESUME_FOREIGN &&
                     strcmp(ancestry.cluster, backup_cluster(node_cluster).text) == 0;
     ancestry_deinit(&ancestry);
     return status;

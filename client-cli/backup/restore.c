@@ -18,6 +18,7 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/environment.h"
 #include "client-cli/common/option_values.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/text/moment.h"
 
 struct options {
@@ -289,13 +290,17 @@ static int restore_files(const struct cli *cli, const struct options *options)
 
 static void remark_next_steps(const struct cli *cli, const struct backup_list *list)
 {
+    struct buffer bare = {0};
     struct buffer cursor = {0};
     cli_remark(cli, "if the new cluster replaces the old one, run `weir backup' and each `weir "
                     "export' to an archive once with --take-over. After a trial, do not");
-    if (backup_position_format(list, &cursor) == 0) {
+    if (backup_position_format(list, &bare) == 0 &&
+        cursor_to_opaque((const char *)bare.data, backup_cluster(&list->cluster).text, &cursor) ==
+            0) {
         cli_remark(cli, "a link copies the old cluster's later events with --from %s",
                    (const char *)cursor.data);
     }
+    buffer_deinit(&bare);
     buffer_deinit(&cursor);
 }
 

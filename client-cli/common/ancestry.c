@@ -9,13 +9,12 @@
 #include <string.h>
 
 #include "client-cli/common/clock.h"
-#include "proto/text/opaque_cursor.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, PATIENCE_MS = 10000, PAUSE_MS = 100 };
 
 // One round of questions to all addresses.
 struct survey {
-    const char *cluster;
+    struct saved_position saved;
     struct ancestry *best;
     bool has_answer;
     char rival[WEIR_UUID_TEXT_SIZE]; // a second restored cluster; or empty
@@ -25,56 +24,47 @@ struct survey {
 void ancestry_deinit(struct ancestry *ancestry)
 {
     free(ancestry->seals);
+    buffer_deinit(&ancestry->next);
     *ancestry = (struct ancestry){0};
 }
 
-static bool is_cluster(const char *uuid_text, const char *cluster)
+static int judge(const struct lineage *node, struct saved_position saved, struct ancestry *out)
 {
-    return cursor_is_opaque(cluster) ? cursor_is_of_cluster(cluster, uuid_text)
-                                     : strcmp(uuid_text, cluster) == 0;
+    struct resumption found;
+    int err = position_resume(node, saved, &out->next, &found);
+    if (err != 0) {
+        return cli_fail(err, NULL);
+    }
+    out->verdict = found.verdict;
+    out->cause = found.cause;
+    snprintf(out->cluster, sizeof out->cluster, "%s", node->cluster);
+    snprintf(out->former, sizeof out->former, "%s", found.former ? found.former : "");
+    out->seals = found.seals ? strdup(found.seals) : NULL;
+    return found.seals && !out->seals ? cli_fail(ERR_MEMORY, NULL) : 0;
 }
 
-static enum ancestry_kind judge(const struct weir_connection *node, const char *cluster,
-                                const char **seals_out)
+static int take_answer(struct survey *survey, const struct weir_connection *connection)
 {
-    if (is_cluster(node->cluster, cluster)) {
-        return ANCESTRY_SAME;
+    struct lineage node = {.cluster = connection->cluster,
+                           .is_incomplete = connection->may_lack_seals};
+    for (size_t i = 0; i < connection->former_clusters_count; i++) {
+        node.formers[node.formers_count++] = connection->former_clusters[i];
+        node.seals[i] = connection->former_seals ? connection->former_seals[i] : NULL;
     }
-    if (node->may_lack_seals || strspn(node->cluster, "0-") == strlen(node->cluster)) {
-        return ANCESTRY_NOT_YET;
-    }
-    for (size_t i = 0; i < node->former_clusters_count; i++) {
-        if (is_cluster(node->former_clusters[i], cluster)) {
-            *seals_out = node->former_seals ? node->former_seals[i] : NULL;
-            return node->former_seals ? ANCESTRY_ANCESTOR : ANCESTRY_UNTOLD;
-        }
-    }
-    return ANCESTRY_FOREIGN;
-}
-
-static int take_answer(struct survey *survey, const struct weir_connection *node)
-{
     struct ancestry *best = survey->best;
-    const char *seals = NULL;
-    enum ancestry_kind kind = judge(node, survey->cluster, &seals);
-    bool is_better = !survey->has_answer || kind > best->kind;
+    struct ancestry answer = {0};
+    int status = judge(&node, survey->saved, &answer);
+    if (!survey->has_answer || answer.verdict > best->verdict) {
+        struct ancestry worse = *best;
+        *best = answer;
+        answer = worse;
+    }
+    if (answer.verdict >= RESUME_UNTOLD && strcmp(answer.cluster, best->cluster) != 0) {
+        memcpy(survey->rival, answer.cluster, sizeof survey->rival);
+    }
     survey->has_answer = true;
-    if (kind >= ANCESTRY_UNTOLD && best->kind >= ANCESTRY_UNTOLD &&
-        strcmp(node->cluster, best->cluster) != 0) {
-        snprintf(survey->rival, sizeof survey->rival, "%s",
-                 is_better ? best->cluster : node->cluster);
-    }
-    if (!is_better) {
-        return 0;
-    }
-    ancestry_deinit(best);
-    best->kind = kind;
-    snprintf(best->cluster, sizeof best->cluster, "%s", node->cluster);
-    best->seals = seals ? strdup(seals) : NULL;
-    if (seals && !best->seals) {
-        return cli_fail(ERR_MEMORY, NULL);
-    }
-    return 0;
+    ancestry_deinit(&answer);
+    return status;
 }
 
 // Returns 0, also if the node does not answer, or the exit status.
@@ -111,14 +101,14 @@ static int ask_node(const struct cli *cli, const char *address, struct survey *s
     return status;
 }
 
-static int ask_all(const struct cli *cli, const char *cluster, struct ancestry *out)
+static int ask_all(const struct cli *cli, struct saved_position saved, struct ancestry *out)
 {
-    struct survey survey = {.cluster = cluster, .best = out};
+    struct survey survey = {.saved = saved, .best = out};
     struct connection_addresses addresses;
     connection_options_addresses(&cli->connection, &addresses);
     for (size_t i = 0; i < addresses.count; i++) {
         int status = ask_node(cli, addresses.list[i], &survey);
-        if (status != 0 || out->kind == ANCESTRY_SAME) {
+        if (status != 0 || out->verdict == RESUME_GO) {
             return status;
         }
     }
@@ -129,24 +119,103 @@ static int ask_all(const struct cli *cli, const char *cluster, struct ancestry *
     if (survey.rival[0]) {
         cli_say("the addresses lead to two clusters that were restored from %s: %s and %s. Name "
                 "the nodes of only one",
-                cluster, out->cluster, survey.rival);
+                out->former, out->cluster, survey.rival);
         return STATUS_FAILURE;
     }
     return 0;
 }
 
-int ancestry_ask(const struct cli *cli, const char *cluster, struct ancestry *out)
+int ancestry_ask(const struct cli *cli, struct saved_position saved, struct ancestry *out)
 {
     struct instant deadline = instant_add(clock_now(), duration_ms(PATIENCE_MS));
     for (;;) {
-        *out = (struct ancestry){0};
-        int status = ask_all(cli, cluster, out);
-        if (status != 0 || out->kind != ANCESTRY_NOT_YET ||
-            instant_reached(deadline, clock_now())) {
+        ancestry_deinit(out);
+        int status = ask_all(cli, saved, out);
+        if (status != 0 || out->verdict != RESUME_WAIT) {
             return status;
+        }
+        if (instant_reached(deadline, clock_now())) {
+            return cli_fail(ERR_CONNECT, out->cause);
         }
         if (poll(&(struct pollfd){.fd = cli->wake_fd, .events = POLLIN}, 1, PAUSE_MS) > 0) {
             return cli_status_of_signal(cli);
         }
     }
+}
+
+int ancestry_open(const struct cli *cli, const struct weir_options *options, int64_t timeout_ms,
+                  struct saved_position saved, struct weir **weir_out, struct ancestry *out)
+{
+    struct cli_peer peer = {0};
+    struct weir_options completed = *options;
+    *weir_out = NULL;
+    int status = cli_open_peer(cli, &completed, timeout_ms, weir_out, &peer);
+    status = status != 0 ? status : judge(&(struct lineage){peer.cluster}, saved, out);
+    if (status == 0 && out->verdict == RESUME_GO) {
+        return 0;
+    }
+    weir_free(*weir_out);
+    *weir_out = NULL;
+    status = status != 0 ? status : ancestry_ask(cli, saved, out);
+    if (status != 0 || out->verdict < RESUME_RESTORED_WITH_LOSS) {
+        return status;
+    }
+    if (cli->connection.cluster && strcmp(cli->connection.cluster, out->cluster) != 0) {
+        return cli_fail(ERR_FOREIGN, "the cursors are of two clusters: name the nodes of only one");
+    }
+    completed = *options;
+    completed.cluster = out->cluster;
+    return cli_open_within(cli, &completed, timeout_ms, weir_out);
+}
+
+// A trial restore claims a cursor file as well as a real one. So the messages have the former
+// cursor, with which the user can set the file back.
+int ancestry_accept(const struct cli *cli, const struct ancestry *ancestry, const char *label,
+                    const char *cursor, enum on_loss on_loss)
+{
+    static const char *const ways_on[] = {
+        [ON_LOSS_ADVISE_START] = "to go on, start after",
+        [ON_LOSS_ADVISE_OPTION] = "--on-restore continue goes on after",
+        [ON_LOSS_CONTINUE] = "going on after",
+    };
+    bool has_loss = ancestry->verdict == RESUME_RESTORED_WITH_LOSS;
+    if (ancestry->verdict == RESUME_RESTORED) {
+        cli_remark(cli, "%s: this cluster was restored from a backup of %s; going on after %s",
+                   label, ancestry->former, cursor);
+    } else if (has_loss && on_loss != ON_LOSS_FAIL) {
+        cli_say("%s (%s in %s): %s; %s %s", label, cursor, ancestry->former, ancestry->cause,
+                ways_on[on_loss], (const char *)ancestry->next.data);
+    } else if (ancestry->verdict == RESUME_FOREIGN) {
+        cli_say("%s: %s (%s). Check the address. To start over here, %s", label, ancestry->cause,
+                ancestry->cluster, label[0] == '-' ? "leave the option out" : "delete the file");
+    } else if (ancestry->verdict != RESUME_GO) {
+        cli_say("%s: %s", label, ancestry->cause);
+    }
+    bool goes_on = has_loss ? on_loss == ON_LOSS_CONTINUE : ancestry->verdict >= RESUME_RESTORED;
+    return goes_on ? 0 : STATUS_FAILURE;
+}
+
+int ancestry_convert_option(struct cli *cli, enum cursor_use use, const char *label,
+                            uint64_t patience_ms, const char **place)
+{
+    const struct weir_options options = {.reconnect = patience_ms > 0 ? WEIR_RECONNECT_ALWAYS
+                                                                      : WEIR_RECONNECT_NEVER};
+    struct ancestry ancestry = {0};
+    struct weir *weir;
+    int status = ancestry_open(cli, &options, patience_ms > 0 ? (int64_t)patience_ms : -1,
+                               (struct saved_position){*place}, &weir, &ancestry);
+    weir_free(weir);
+    if (status == 0) {
+        status = ancestry_accept(cli, &ancestry, label, *place,
+                                 use == CURSOR_START ? ON_LOSS_ADVISE_START : ON_LOSS_FAIL);
+    }
+    if (status == 0) {
+        cli->connection.cluster =
+            memcpy(cli->cursors_cluster, ancestry.cluster, sizeof ancestry.cluster);
+        cli->cursors[use] = ancestry.next;
+        ancestry.next = (struct buffer){0};
+        *place = (const char *)cli->cursors[use].data;
+    }
+    ancestry_deinit(&ancestry);
+    return status;
 }

@@ -1,29 +1,44 @@
-// Finds out whether the nodes on the command line belong to a given cluster, or to a cluster that
-// was restored from its backup.
+// Asks the nodes on the command line for their verdict on a saved position (position_resume.h).
 #pragma once
 
 #include "client-cli/common/command.h"
+#include "proto/model/reading/position_resume.h"
 
-// How the given cluster is related to the nodes' cluster. The highest of several answers counts.
-enum ancestry_kind {
-    ANCESTRY_FOREIGN,
-    ANCESTRY_NOT_YET, // the node is still starting or catching up
-    ANCESTRY_UNTOLD,  // an ancestor, but the node tells no seals: see RESUME_CURSOR_NO_SEALS
-    ANCESTRY_ANCESTOR,
-    ANCESTRY_SAME,
-};
-
-// Zero-initialised is empty.
+// Zero-initialised is empty. It needs ancestry_deinit after each of these functions.
 struct ancestry {
-    enum ancestry_kind kind;
+    enum resume_verdict verdict; // never RESUME_WAIT
+    const char *cause;
     char cluster[WEIR_UUID_TEXT_SIZE]; // of the nodes; later connections must insist on it
-    char *seals; // ANCESTOR: the cursor that covers the restored events; otherwise NULL
+    char former[WEIR_UUID_TEXT_SIZE];  // the position's cluster if that is an ancestor; or empty
+    char *seals;                       // of `former`, if they were told; otherwise NULL
+    struct buffer next;                // as from position_resume
 };
 
-// `cluster` is a uuid, or an HTTP cursor of that cluster.
-// Asks each address, whatever cluster `cli` insists on, and waits some seconds while the answer is
-// NOT_YET. Returns 0, or prints the cause and returns the exit status: no node has answered, or the
-// addresses lead to two different restored clusters. *out needs ancestry_deinit in either case.
-int ancestry_ask(const struct cli *cli, const char *cluster, struct ancestry *out) MUST_CHECK;
+// These functions return 0, or print the cause and return the exit status: no node has answered or
+// can tell, or the addresses lead to two different restored clusters.
+
+// Asks each address, whatever cluster `cli` insists on. Waits some seconds if no node can tell yet.
+int ancestry_ask(const struct cli *cli, struct saved_position saved,
+                 struct ancestry *out) MUST_CHECK;
+
+// Connects as cli_open_within does, to the cluster in which the position goes on. It asks each
+// address only if the first connection leads to another cluster. *weir_out stays NULL if the
+// verdict is below RESUME_RESTORED_WITH_LOSS.
+int ancestry_open(const struct cli *cli, const struct weir_options *options, int64_t timeout_ms,
+                  struct saved_position saved, struct weir **weir_out,
+                  struct ancestry *out) MUST_CHECK;
+
+// What follows RESUME_RESTORED_WITH_LOSS. All but the last fail, with different advice.
+enum on_loss { ON_LOSS_FAIL, ON_LOSS_ADVISE_START, ON_LOSS_ADVISE_OPTION, ON_LOSS_CONTINUE };
+
+// Prints the verdict on the cursor of an option or a file, unless it is RESUME_GO. Returns 0 if the
+// reader goes on at `next`.
+int ancestry_accept(const struct cli *cli, const struct ancestry *ancestry, const char *label,
+                    const char *cursor, enum on_loss on_loss) MUST_CHECK;
+
+// Replaces the opaque cursor of an option by the text of libweir, which `cli` owns. Waits up to
+// `patience_ms` for a node that is not up yet. Later connections insist on the nodes' cluster.
+int ancestry_convert_option(struct cli *cli, enum cursor_use use, const char *label,
+                            uint64_t patience_ms, const char **place) MUST_CHECK;
 
 void ancestry_deinit(struct ancestry *ancestry);

@@ -37,7 +37,7 @@ struct cli {
     int wake_fd;                              // readable from then on
     const struct command *const *commands;    // all, NULL at the end
     const struct command *program;            // `weir' itself
-    struct buffer cursors[CURSOR_USES_COUNT]; // see http_cursors.h
+    struct buffer cursors[CURSOR_USES_COUNT]; // see ancestry_convert_option
     char cursors_cluster[WEIR_UUID_TEXT_SIZE];
     bool only_administers; // as in struct weir_options
 };
@@ -87,7 +87,7 @@ extern const struct command command_transact;
 extern const struct command command_version;
 
 // Parses the arguments into `input`, which holds the defaults, and into cli->connection. Help and
-// errors end the program. It connects only to check a cursor from HTTP.
+// errors end the program. It connects only to check an opaque cursor.
 void command_parse(const struct command *command, struct cli *cli, int argc, char **argv,
                    void *input);
 

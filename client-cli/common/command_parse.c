@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client-cli/common/ancestry.h"
 #include "client-cli/common/command.h"
 #include "client-cli/common/command_help.h"
 #include "client-cli/common/option_values.h"
@@ -189,8 +190,14 @@ void command_parse(const struct command *command, struct cli *cli, int argc, cha
         cli_say("cannot read the arguments: %s", strerror(error));
         exit(STATUS_FAILURE);
     }
-    int status = http_cursors_convert(&parsing.parser.http_cursors, cli);
-    if (status != 0) {
-        exit(status);
+    for (enum cursor_use use = 0; use < CURSOR_USES_COUNT; use++) {
+        const struct cursor_option *option = &parsing.parser.cursors[use];
+        int status = option->label
+                         ? ancestry_convert_option(cli, use, option->label,
+                                                   parsing.parser.patience_ms, option->place)
+                         : 0;
+        if (status != 0) {
+            exit(status);
+        }
     }
 }

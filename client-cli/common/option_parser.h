@@ -1,11 +1,17 @@
 // The state of a command line that is being read, as the functions in a command's tables see it.
 #pragma once
 
-#include "client-cli/common/http_cursors.h"
+#include "client-cli/common/command.h"
 #include "client-cli/common/option_list.h"
 #include "proto/base/err.h"
 
 enum { OPTION_LABEL_SIZE = 32 };
+
+// An opaque cursor that was given as an option.
+struct cursor_option {
+    const char *label;  // NULL: there is none, or the command resumes it itself
+    const char **place; // holds the text
+};
 
 struct option_parser {
     struct cli *cli;
@@ -14,7 +20,8 @@ struct option_parser {
     int action;        // -1: none
     const char *action_name;
     size_t operands_count; // before the current one, without the action
-    struct http_cursors http_cursors;
+    struct cursor_option cursors[CURSOR_USES_COUNT];
+    uint64_t patience_ms; // of the command, for a node that is not up yet
     struct option_list list;
     const char *values[OPTIONS_MAX]; // the last of each entry; "" for a flag, NULL if not given
     char labels[OPTIONS_MAX][OPTION_LABEL_SIZE];

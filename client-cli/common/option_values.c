@@ -11,8 +11,8 @@
 #include "client-cli/common/views.h"
 #include "client/weir.h"
 #include "proto/base/edit_distance.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/text/moment.h"
-#include "proto/text/opaque_cursor.h"
 #include "proto/text/parse.h"
 
 enum { DAY_MS = 24 * 3600 * 1000 };
@@ -232,14 +232,16 @@ bool option_is_cursor(const char *text)
 void option_cursor(const char **place, enum cursor_use use, const char *text,
                    struct option_parser *parser)
 {
-    struct weir_reason reason;
-    bool is_of_http = cursor_is_opaque(text);
-    if (!is_of_http && weir_cursor_check(text, &reason) != 0) {
+    struct reason reason;
+    struct buffer bare = {0};
+    int err = cursor_to_bare(text, &bare, &reason);
+    buffer_deinit(&bare);
+    if (err != 0) {
         option_refuse(parser, "%s: '%s' is not a cursor: %s", parser->label, text, reason.text);
     }
     *place = text;
-    parser->http_cursors.options[use] =
-        (struct http_cursor_option){is_of_http ? parser->label : NULL, place};
+    parser->cursors[use] =
+        (struct cursor_option){cursor_is_opaque(text) ? parser->label : NULL, place};
 }
 
 static unsigned find_choice(const struct option_row *row, const char *text,

@@ -50,10 +50,10 @@ int option_action(const struct action *actions, const char *text, struct option_
 // that path exists.
 const char *option_destination(const char *text, const char *advice, struct option_parser *parser);
 
-// Whether the text is meant as a cursor, of the command line or of HTTP.
+// Whether the text is meant as a cursor, opaque or bare.
 bool option_is_cursor(const char *text);
 
-// Stores a cursor in *place. command_parse converts one from HTTP before it returns.
+// Stores a cursor in *place. command_parse converts an opaque one before it returns.
 void option_cursor(const char **place, enum cursor_use use, const char *text,
                    struct option_parser *parser);
 

@@ -7,6 +7,7 @@
 #include "client-cli/common/option_values.h"
 #include "proto/model/events/version_vector.h"
 #include "proto/model/numbered/numbered.h"
+#include "proto/model/reading/resume_cursor.h"
 
 static const struct option_row rows[] = {
     {"linearizable", 0, NULL, &after_group,
@@ -26,7 +27,7 @@ static int raise_by_cursor(struct version_vector *vector, const char *cursor, ui
 {
     struct version_vector parsed = {0};
     struct reason reason;
-    int err = version_vector_parse(bytes_of_text(cursor), &parsed, &reason);
+    int err = resume_cursor_parse(bytes_of_text(cursor), &parsed, NULL, &reason);
     for (uint32_t i = 0; err == 0 && i < parsed.count; i++) {
         struct version_entry entry = parsed.entries[i];
         if (entry.actor >= actor_min) {

@@ -43,12 +43,12 @@ static enum run_outcome check_same_history(struct outbound *out)
 {
     struct connect_run *run = out->run;
     const struct connect_position *position = &out->position;
-    const char *carried;
-    if (!position->cursor || strcmp(position->cluster, run->node.cluster.id) == 0 ||
-        weir_cursor_carry(run->node.weir, position->cluster, position->cursor, &carried) !=
-            ERR_FOREIGN ||
-        carried) {
+    struct resumption found = link_cluster_relate(&run->node.cluster, position->cluster);
+    if (!position->cursor || found.verdict >= RESUME_RESTORED) {
         return RUN_OK;
+    }
+    if (found.verdict == RESUME_WAIT) {
+        return run_fail(run, RUN_OUTAGE, "%s", found.cause);
     }
     return run_fail(run, RUN_STOP,
                     "the tables were filled from another cluster (%s), so they stay as they are. "
@@ -267,27 +267,41 @@ static enum run_outcome start_afresh(struct outbound *out)
 
 #define COUNTS_TWICE "counts an event twice if an outbox, link or producer sends it again"
 
-// Moves the position of a former cluster into the one that was restored from it. An idle position
-// soon passes every backup, so only the last batch with events can be ahead.
-static enum run_outcome carry_position(struct outbound *out)
+// An idle position soon passes every backup, so only the last batch with events can be ahead.
+static int judge_position(const struct outbound *out, struct buffer *next, struct resumption *found)
+{
+    const struct connect_position *position = &out->position;
+    const struct lineage node = link_cluster_lineage(&out->run->node.cluster);
+    struct saved_position saved = {position->applied, position->cluster};
+    bool is_covered = saved.cursor && position_resume(&node, saved, next, found) == 0 &&
+                      found->verdict == RESUME_RESTORED;
+    saved.cursor = position->cursor;
+    int err = position_resume(&node, saved, next, found);
+    if (err == 0 && is_covered) {
+        found->verdict = RESUME_RESTORED;
+    }
+    return err;
+}
+
+// Moves the position of a former cluster into the one that was restored from it.
+static enum run_outcome carry_position(struct outbound *out, struct buffer *next)
 {
     struct connect_run *run = out->run;
-    struct weir *weir = run->node.weir;
-    const char *cursor;
-    const char *applied = out->position.applied;
-    bool is_covered =
-        applied && weir_cursor_carry(weir, out->position.cluster, applied, &cursor) == 0;
-    int err = weir_cursor_carry(weir, out->position.cluster, out->position.cursor, &cursor);
-    if (err != 0 && err != ERR_FOREIGN) {
-        return run_check_node(run, link_end_fail(&run->node, err, weir_reason_text(weir)));
+    struct resumption found;
+    int err = judge_position(out, next, &found);
+    if (err != 0) {
+        return run_check_node(run, link_end_fail(&run->node, err, "cannot read the position"));
     }
-    if (!cursor) {
-        return run_fail(
-            run, RUN_STOP, "%s. Check the node's address; otherwise %s", weir_reason_text(weir),
-            outbound_is_projection(out) ? "--rebuild with --on-gone continue fills the tables anew"
-                                        : start_over_advice(out));
+    if (found.verdict == RESUME_WAIT) {
+        return run_fail(run, RUN_OUTAGE, "%s", found.cause);
     }
-    bool is_ahead = err != 0 && !is_covered;
+    if (found.verdict < RESUME_RESTORED_WITH_LOSS) {
+        return run_fail(run, RUN_STOP, "%s. Check the node's address; otherwise %s", found.cause,
+                        outbound_is_projection(out)
+                            ? "--rebuild with --on-gone continue fills the tables anew"
+                            : start_over_advice(out));
+    }
+    bool is_ahead = found.verdict == RESUME_RESTORED_WITH_LOSS;
     if (is_ahead && !run->options->continues_after_restore) {
         return run_fail(run, RUN_STOP,
                         "the cluster was restored from a backup that is older than the position, "
@@ -304,7 +318,7 @@ static enum run_outcome carry_position(struct outbound *out)
             is_ahead && outbound_is_projection(out)
                 ? ". Until a --rebuild, the projection " COUNTS_TWICE
                 : "");
-    return outbound_store_position(out, cursor);
+    return outbound_store_position(out, (const char *)next->data);
 }
 
 static void say_changes(struct outbound *out, uint64_t old_definition)
@@ -420,7 +434,9 @@ static enum run_outcome resume_position(struct outbound *out)
     enum run_outcome outcome =
         out->sink->resume ? out->sink->resume(out->sink, position->receipt, &is_outdated) : RUN_OK;
     if (outcome == RUN_OK && strcmp(position->cluster, run->node.cluster.id) != 0) {
-        outcome = carry_position(out);
+        struct buffer next = {0};
+        outcome = carry_position(out, &next);
+        buffer_deinit(&next);
     } else if (outcome == RUN_OK && is_outdated) {
         outcome = outbound_store_position(out, position->cursor);
     }

@@ -11,7 +11,6 @@
 #include "client-cli/common/views.h"
 #include "client-cli/consume/replay_state.h"
 #include "proto/model/reading/glob.h"
-#include "proto/model/reading/resume_cursor.h"
 
 enum {
     HEARTBEAT_MS = 15000, // keeps the position near the node's while no event matches
@@ -94,7 +93,7 @@ static int print_live(struct replay *replay)
     if (status != CONSUMER_LEFT) {
         return status;
     }
-    err = replay->err != 0 ? replay->err : replay_open_cursor_file(replay, false);
+    err = replay->err != 0 ? replay->err : replay_open_cursor_file(replay);
     if (err != 0 || is_at_limit(replay)) {
         return archive_status(&replay->archive, err);
     }
@@ -171,15 +170,19 @@ static int choose_patterns(struct replay *replay, bool is_alone)
 }
 
 // The last file was read. It gives the position if no file is as new as --since.
-static int choose_start(struct replay *replay, struct buffer *last_out)
+static int choose_start(struct replay *replay, bool has_node, struct buffer *last_out)
 {
     struct weir_subscribe_options *subscribe = &replay->options.subscribe;
     int err = check_memory(replay, buffer_append(last_out, replay->archive.file.last_text));
     if (err == 0) {
-        err = replay_open_cursor_file(replay, true);
+        err = replay_open_cursor_file(replay);
     }
-    if (err == 0 && !replay->has_position && subscribe->start == WEIR_START_CURSOR) {
-        err = replay_advance_to(replay, bytes_of_text(subscribe->start_cursor));
+    const char *line = cursor_file_line(&replay->cursor_file);
+    if (err == 0 && line) {
+        err = replay_start_at(replay, replay->cursor_file.path, line, has_node);
+    } else if (err == 0 && subscribe->start == WEIR_START_CURSOR) {
+        err =
+            replay_start_at(replay, replay->options.start_label, subscribe->start_cursor, has_node);
     }
     if (err == 0 && !replay->has_position) {
         err = archive_parts_find(&replay->parts, replay->archive.file.cluster,
@@ -198,37 +201,25 @@ static int choose_start(struct replay *replay, struct buffer *last_out)
     return err;
 }
 
-// A restored cluster continues the replay even before its takeover. Returns the exit status.
-static int find_successor(struct replay *replay)
+// Finds a wrong cluster before hours of reading. A restored cluster continues the replay even
+// before its takeover. Returns the exit status.
+static int check_cluster(struct replay *replay)
 {
+    const struct weir_options options = {.reconnect = WEIR_RECONNECT_NEVER};
+    const struct saved_position owner = {.cursor = "@", .cluster = cluster_of(replay)};
     struct ancestry ancestry = {0};
-    int status = ancestry_ask(replay->cli, cluster_of(replay), &ancestry);
-    if (status == 0 && ancestry.kind == ANCESTRY_ANCESTOR) {
+    struct weir *weir;
+    int status = ancestry_open(replay->cli, &options, -1, owner, &weir, &ancestry);
+    weir_free(weir);
+    if (status == 0 && ancestry.verdict == RESUME_RESTORED) {
         status = cli_status(
             archive_parts_add_successor(&replay->parts, ancestry.cluster, ancestry.seals));
-    } else if (status == 0 && ancestry.kind == ANCESTRY_NOT_YET) {
-        cli_say("the node is still starting or catching up: try again when it is ready");
-        status = STATUS_CANNOT_CONNECT;
-    } else if (status == 0 && ancestry.kind != ANCESTRY_SAME) {
-        cli_say("%s", ancestry.kind == ANCESTRY_UNTOLD ? RESUME_CURSOR_NO_SEALS
-                                                       : "the node belongs to another cluster");
+    } else if (status == 0 && ancestry.verdict != RESUME_GO) {
+        cli_say("%s", ancestry.verdict == RESUME_FOREIGN ? "the node belongs to another cluster"
+                                                         : ancestry.cause);
         status = STATUS_FAILURE;
     }
     ancestry_deinit(&ancestry);
-    return status;
-}
-
-// Finds a wrong cluster before hours of reading. Returns the exit status.
-static int check_cluster(struct replay *replay)
-{
-    struct weir *weir = NULL;
-    struct weir_options options = {.reconnect = WEIR_RECONNECT_NEVER};
-    char found[WEIR_UUID_TEXT_SIZE] = "";
-    int status = cli_open_cluster(replay->cli, &options, &weir, found);
-    weir_free(weir);
-    if (status == 0 && strcmp(found, cluster_of(replay)) != 0) {
-        status = find_successor(replay);
-    }
     if (status == STATUS_FAILURE) {
         cli_say("%s is an archive of cluster %s; to read it without that cluster, add "
                 "--archive-only",
@@ -245,7 +236,7 @@ static int print_all(struct replay *replay, struct buffer *last, bool is_alone)
     if (status != 0 && !is_unreachable) {
         return status;
     }
-    int err = choose_start(replay, last);
+    int err = choose_start(replay, !is_alone && !is_unreachable, last);
     if (err != 0) {
         return archive_status(&replay->archive, err);
     }

@@ -18,6 +18,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/events/event_id.h"
 #include "proto/model/reading/glob.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/text/parse.h"
 
 enum { ATTRIBUTES_MATCHED_MAX = 16 };    // what libweir takes
@@ -300,11 +301,18 @@ static bool is_single_listing(const struct options *options)
            !options->consumer.cursor_file;
 }
 
+static bool has_opaque_start(const struct options *options)
+{
+    const char *cursor = options->consumer.subscribe.start_cursor;
+    return cursor && cursor_is_opaque(cursor) && !options->durable.name;
+}
+
 static void check_together(const struct options *options, struct option_parser *parser)
 {
     if (options->consumer.continues_after_restore && !options->consumer.cursor_file &&
-        !options->archive.location) {
-        option_refuse(parser, "--on-restore needs --cursor-file: only that file names the cluster");
+        !options->archive.location && !has_opaque_start(options)) {
+        option_refuse(parser, "--on-restore needs --cursor-file, or a start at a cursor that weir "
+                              "gave out, and no --subscription");
     }
     const struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
     if (subscribe->has_marks && subscribe->order == WEIR_ORDER_STABLE) {
@@ -403,8 +411,9 @@ static void check_options(void *input, struct option_parser *parser)
         check_until_final(options, parser);
     }
     check_archive(options, parser);
-    if (options->archive.is_alone && parser->http_cursors.options[CURSOR_START].label) {
-        option_refuse(parser, "only a node can check a cursor from HTTP: leave out --archive-only");
+    if (!options->durable.name) {
+        options->consumer.start_label = options->start;
+        parser->cursors[CURSOR_START].label = NULL; // a cursor file may replace it
     }
     if (options->has_until) {
         set_until(options, parser);
@@ -455,9 +464,8 @@ static const struct option_row rows[] = {
      "time), '2026-11-21 10:00 +01:00' or 2026-11-21T10:00:00Z",
      .set = set_since, .is_usual = true},
     {"from", 0, "WHERE", &start_group,
-     "Start at: beginning, end, an event ID or a cursor. The cursor may be from HTTP (default: "
-     "beginning)",
-     .set = set_from, .choices = start_choices, .is_usual = true},
+     "Start at: beginning, end, an event ID or a cursor (default: beginning)", .set = set_from,
+     .choices = start_choices, .is_usual = true},
     {"from-number", 0, "N", &start_group,
      "Print the numbered events of one namespace from number N on; with --tail, N need not exist "
      "yet. With --subscription: start it there",
@@ -476,7 +484,7 @@ static const struct option_row rows[] = {
      "printed again",
      AS_TEXT(struct options, consumer.cursor_file), .complete = COMPLETE_FILE, .is_usual = true},
     {"on-restore", 0, "ACTION", &start_group,
-     "If the cluster was restored from a backup that ends before the cursor file's position: "
+     "If the cluster was restored from a backup that ends before the cursor: "
      "continue (after a line on standard error) or fail (default: fail)",
      AS_CHOICE(struct options, consumer.continues_after_restore, restore_choices)},
     {"not-before", 0, "TIME", &start_group,

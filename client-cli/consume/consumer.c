@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/gone_notices.h"
@@ -26,9 +27,9 @@
 #include "client-cli/common/wakes.h"
 #include "client-cli/consume/cursor_file.h"
 #include "client-cli/consume/mark_line.h"
-#include "client-cli/consume/restored_cursor.h"
 #include "client-cli/subscriptions/group_member.h"
 #include "proto/model/numbered/numbered.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/text/final.h"
 
 enum {
@@ -51,6 +52,7 @@ struct consumer {
     const struct cli *cli;
     const struct consumer_options *options;
     struct weir *weir;
+    struct ancestry start; // its `cluster` is zero until the node has joined one
     uint64_t subscription;
     uint64_t printed; // events
     struct output output;
@@ -99,17 +101,18 @@ static enum step out_of_memory(struct consumer *consumer)
 
 // The node may have said hello before it had a cluster. Where it does not answer now, the next
 // cursor asks again.
-static int note_cluster(struct consumer *consumer, struct reason *reason)
+static const char *find_cluster(struct consumer *consumer)
 {
+    char *cluster = consumer->start.cluster;
     const struct weir_result *result;
     uint64_t ticket = 0;
-    if (!consumer->file.path || consumer->file.cluster[0]) {
-        return 0;
+    if (strspn(cluster, "0-") == strlen(cluster) &&
+        weir_status(consumer->weir, NULL, &ticket) == 0 &&
+        weir_wait_result(consumer->weir, ticket, CLUSTER_TIMEOUT_MS, &result) == 0 &&
+        result->err == 0) {
+        memcpy(cluster, result->status->cluster, sizeof consumer->start.cluster);
     }
-    bool is_known = weir_status(consumer->weir, NULL, &ticket) == 0 &&
-                    weir_wait_result(consumer->weir, ticket, CLUSTER_TIMEOUT_MS, &result) == 0 &&
-                    result->err == 0;
-    return is_known ? cursor_file_belongs(&consumer->file, result->status->cluster, reason) : 0;
+    return cluster;
 }
 
 static enum step write_cursor(struct consumer *consumer)
@@ -119,10 +122,8 @@ static enum step write_cursor(struct consumer *consumer)
     if (consumer->cursor.length == 0) {
         return STEP_ON;
     }
-    int err = note_cluster(consumer, &reason);
-    err = err != 0 ? err
-                   : cursor_file_write(&consumer->file, buffer_bytes(&consumer->cursor),
-                                       clock_now(), &reason);
+    int err = cursor_file_write(&consumer->file, find_cluster(consumer),
+                                (const char *)consumer->cursor.data, clock_now(), &reason);
     if (err != 0) {
         progress_clear(&consumer->progress);
         cli_say("%s", reason.text);
@@ -251,11 +252,15 @@ static enum step print(struct consumer *consumer, const struct weir_event *event
 
 static void say_cursor(struct consumer *consumer, const char *what)
 {
+    const char *cluster = find_cluster(consumer);
     const char *cursor;
-    if (weir_cursor(consumer->weir, consumer->subscription, &cursor) == 0) {
+    struct buffer text = {0};
+    if (weir_resume_cursor(consumer->weir, consumer->subscription, &cursor) == 0 &&
+        cursor_to_opaque(cursor, cluster, &text) == 0) {
         progress_clear(&consumer->progress);
-        cli_remark(consumer->cli, "%s %s", what, cursor);
+        cli_remark(consumer->cli, "%s %s", what, (const char *)text.data);
     }
+    buffer_deinit(&text);
 }
 
 // The node tells of a wait that has lasted a second. A slow member is not named at each event.
@@ -352,7 +357,7 @@ static enum step on_mark(struct consumer *consumer, const struct weir_mark *mark
         consumer->options->prints_all_marks &&
         (mark->kind != WEIR_MARK_CAUGHT_UP || consumer->options->subscribe.stop == WEIR_STOP_NEVER);
     if (is_printed && mark_line_append(&consumer->output.buffer, consumer->weir,
-                                       consumer->subscription, mark) != 0) {
+                                       consumer->subscription, find_cluster(consumer), mark) != 0) {
         return out_of_memory(consumer);
     }
     if (mark->kind == WEIR_MARK_HEARTBEAT && consumer->options->says_heartbeats && !is_printed) {
@@ -602,24 +607,16 @@ static enum step on_notice(struct consumer *consumer, const struct weir_notice *
     return STEP_ON;
 }
 
-// What to do where the node's cluster is not that of the file.
-static void say_cluster(const struct cursor_file *file)
-{
-    if (file->cluster[0]) {
-        cli_say("the cursor in %s belongs to cluster %s, and stays valid after a restore; to start "
-                "over in an unrelated cluster, delete the file",
-                file->path, file->cluster);
-    }
-}
-
 static enum step on_error(struct consumer *consumer, int err)
 {
     enum step step = flush(consumer);
     if (step == STEP_ON) {
         progress_clear(&consumer->progress);
         step = done(consumer, cli_failed(consumer->weir, err));
-        if (err == WEIR_ERR_FOREIGN) {
-            say_cluster(&consumer->file);
+        if (err == WEIR_ERR_FOREIGN && cursor_file_line(&consumer->file)) {
+            cli_say("the cursor in %s belongs to cluster %s, and stays valid after a restore; to "
+                    "start over in an unrelated cluster, delete the file",
+                    consumer->file.path, consumer->start.cluster);
         }
     }
     return step;
@@ -682,9 +679,9 @@ static int consume(struct consumer *consumer)
         options.after = read->after.cursor;
         options.after_timeout_ms = read->after.timeout_ms;
     }
-    if (consumer->cursor.length > 0) {
+    if (consumer->options->subscribe.start == WEIR_START_CURSOR || consumer->cursor.length > 0) {
         options.start = WEIR_START_CURSOR;
-        options.start_cursor = (const char *)consumer->cursor.data;
+        options.start_cursor = (const char *)consumer->start.next.data;
     }
     int start_status = read_start_await_id(consumer->cli, consumer->weir, &options, true);
     if (start_status == 0 && consumer->options->ends_at_final) {
@@ -719,38 +716,38 @@ static int open_wakes(struct consumer *consumer)
     return 0;
 }
 
-// `cluster` NULL: any.
-static int open_in(struct consumer *consumer, const char *cluster,
-                   char cluster_out[WEIR_UUID_TEXT_SIZE])
-{
-    struct cli woken = *consumer->cli;
-    woken.wake_fd = consumer->wakes.fd;
-    struct weir_options options = {
-        .reconnect = consumer->options->reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
-        .silence_ms = group_member_silence_ms(consumer->options->subscribe.heartbeat_ms),
-        .cluster = cluster,
-    };
-    int status = cli_open_cluster(&woken, &options, &consumer->weir, cluster_out);
-    if (status == STATUS_FAILURE && cluster) {
-        say_cluster(&consumer->file);
-    }
-    return unless_reader_left(consumer, status);
-}
-
 // Only the first connection can lead into a restored cluster: libweir then stays in its cluster.
 static int open_weir(struct consumer *consumer)
 {
-    struct cursor_file *file = &consumer->file;
-    char found[WEIR_UUID_TEXT_SIZE] = "";
-    int status = open_in(consumer, consumer->options->cluster, found);
-    if (!consumer->weir || !file->cluster[0] || strcmp(file->cluster, found) == 0) {
-        return status;
+    struct cli woken = *consumer->cli;
+    woken.wake_fd = consumer->wakes.fd;
+    const struct weir_options options = {
+        .reconnect = consumer->options->reconnects ? WEIR_RECONNECT_LATER : WEIR_RECONNECT_NEVER,
+        .silence_ms = group_member_silence_ms(consumer->options->subscribe.heartbeat_ms),
+        .cluster = consumer->options->cluster,
+    };
+    const struct consumer_options *given = consumer->options;
+    const char *line = cursor_file_line(&consumer->file);
+    const char *start = given->subscribe.start_cursor ? given->subscribe.start_cursor : "@";
+    const struct saved_position saved = {line ? line : start};
+    int status = ancestry_open(&woken, &options, -1, saved, &consumer->weir, &consumer->start);
+    if (status == 0) {
+        status = ancestry_accept(&woken, &consumer->start,
+                                 line ? given->cursor_file : given->start_label, saved.cursor,
+                                 consumer_on_loss(given));
     }
-    weir_free(consumer->weir);
-    consumer->weir = NULL;
-    status = restored_cursor_carry(consumer->cli, file, &consumer->cursor,
-                                   consumer->options->continues_after_restore);
-    return status != 0 ? status : open_in(consumer, file->cluster, found);
+    if (status != 0 || !line) {
+        return unless_reader_left(consumer, status);
+    }
+    if (line[0] == '@' && line[1] != '\0') {
+        cli_remark(&woken, "%s names no cluster; it now belongs to this one", given->cursor_file);
+    }
+    const struct buffer *next = &consumer->start.next;
+    if (buffer_append(&consumer->cursor, bytes_of(next->data, next->length + 1)) != 0) {
+        return cli_fail(ERR_MEMORY, NULL);
+    }
+    consumer->cursor.length--;
+    return write_cursor(consumer) == STEP_ON ? 0 : consumer->status;
 }
 
 int consumer_run(const struct cli *cli, const struct consumer_options *options)
@@ -766,7 +763,7 @@ int consumer_run(const struct cli *cli, const struct consumer_options *options)
                   clock_now());
     consumer.progress.expected = options->expected;
     int status = open_wakes(&consumer);
-    int outcome = cursor_file_open(&consumer.file, options->cursor_file, &consumer.cursor, &reason);
+    int outcome = cursor_file_open(&consumer.file, options->cursor_file, &reason);
     if (outcome < 0) {
         cli_say("%s", reason.text);
         status = outcome == ERR_INVALID ? STATUS_USAGE : STATUS_FAILURE;
@@ -785,6 +782,7 @@ int consumer_run(const struct cli *cli, const struct consumer_options *options)
         *options->printed_out = consumer.printed;
     }
     weir_free(consumer.weir);
+    ancestry_deinit(&consumer.start);
     wakes_close(&consumer.wakes);
     cursor_file_close(&consumer.file);
     buffer_deinit(&consumer.cursor);

@@ -1,18 +1,19 @@
 // Follows one subscription and prints its events: what `consume` and `last` do.
 #pragma once
 
-#include "client-cli/common/command.h"
+#include "client-cli/common/ancestry.h"
 #include "client-cli/common/print_event.h"
 #include "client-cli/common/read_options.h"
 
 struct consumer_options {
     struct weir_subscribe_options subscribe; // but for its size
+    const char *start_label;                 // the option that has given the start, for messages
     const char *cursor_file;                 // NULL: none
     struct read_options *read;               // replaces subscribe.after; NULL: none
     enum format format;
     bool reconnects;
     bool ends_at_final;           // it succeeds only once it has printed a final event
-    bool continues_after_restore; // also if the cursor file is ahead of the backup
+    bool continues_after_restore; // also if its cursor is ahead of the backup
     bool says_heartbeats;
     bool prints_all_marks; // as JSON lines between the events
     bool is_export;        // cursors stand between the events, see export_marks.h
@@ -29,6 +30,11 @@ struct consumer_options {
     bool (*observe)(void *context, struct weir *weir, const struct weir_notice *notice);
     void *context;
 };
+
+static inline enum on_loss consumer_on_loss(const struct consumer_options *options)
+{
+    return options->continues_after_restore ? ON_LOSS_CONTINUE : ON_LOSS_ADVISE_OPTION;
+}
 
 enum { CONSUMER_LEFT = -1 };
 

@@ -3,75 +3,71 @@
 // takes milliseconds. A power failure in just these may, on a file system that renames before it
 // writes, leave an empty file, which is refused with what to do.
 //
-// A file without a cluster beside it counts in the one that it is used with next.
+// Up to 1.3.0 the file had a bare cursor. FILE.cluster named its cluster, and FILE.resume had its
+// accounted removals. These side files count only beside a bare cursor, and are deleted only after
+// the new line is durable. So the position is whole at every moment.
 
 #include "client-cli/consume/cursor_file.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "client-cli/common/whole_file.h"
-#include "client/weir.h"
+#include "proto/model/cluster/uuid.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/model/reading/resume_cursor.h"
 
 enum { CURSOR_FILE_BYTES_MAX = 4 * 1024 * 1024 };
 
-static int parse(const char *path, struct buffer *text, struct reason *reason)
+// Reads a file as a C string without white space at its end. Returns 0 or an errno.
+static int read_text(const char *path, struct buffer *text)
 {
-    struct weir_reason why = {.text = "it contains a NUL"};
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0) {
+        return errno;
+    }
+    int error = read_whole(fd, CURSOR_FILE_BYTES_MAX, text) ? 0 : errno;
+    close(fd);
     while (text->length > 0 && memchr(" \t\r\n", text->data[text->length - 1], 4)) {
         text->length--;
     }
     if (buffer_reserve(text, 1) != 0) {
-        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+        return ENOMEM;
     }
     text->data[text->length] = '\0';
+    return error;
+}
+
+// --- The side files of 1.3.0 -------------------------------------------------------------------
+
+static int read_side(const struct cursor_file *file, const char *suffix, char path_out[PATH_MAX],
+                     struct buffer *text)
+{
+    int length = snprintf(path_out, PATH_MAX, "%s.%s", file->path, suffix);
+    int error = length < PATH_MAX ? read_text(path_out, text) : ENAMETOOLONG;
+    return error == ENAMETOOLONG ? ENOENT : error;
+}
+
+static bool is_uuid(const struct buffer *text)
+{
+    return uuid_parse((const char *)text->data, &(struct uuid){0}) == 0;
+}
+
+static const char *find_accounted(const struct buffer *text)
+{
     const char *cursor = (const char *)text->data;
-    if (strlen(cursor) != text->length || weir_cursor_check(cursor, &why) != 0) {
-        return reason_set(reason, ERR_INVALID,
-                          "cursor file %s does not contain a cursor: %s; delete it to start over",
-                          path, why.text);
-    }
-    return 0;
-}
-
-// Of a cursor that is there already.
-static int read_cluster(struct cursor_file *file, struct reason *reason)
-{
-    FILE *from = fopen(file->path_cluster, "re");
-    if (!from && errno == ENOENT) {
-        return 0;
-    }
-    size_t length = from ? fread(file->cluster, 1, sizeof file->cluster - 1, from) : 0;
-    if (from) {
-        fclose(from);
-    }
-    file->cluster[length] = '\0';
-    return length == sizeof file->cluster - 1
-               ? 0
-               : reason_set(reason, ERR_INVALID,
-                            "%s does not name a cluster: delete it if %s belongs to the cluster "
-                            "you use",
-                            file->path_cluster, file->path);
-}
-
-// Returns the end of a resume cursor, from its separator on, or empty bytes.
-static struct bytes accounted_part(struct bytes cursor)
-{
-    const uint8_t *at =
-        cursor.length > 0 ? memchr(cursor.data, RESUME_CURSOR_SEPARATOR, cursor.length) : NULL;
-    return at ? bytes_of(at, cursor.length - (size_t)(at - cursor.data)) : (struct bytes){0};
+    return cursor[0] == '@' ? strchr(cursor, RESUME_CURSOR_SEPARATOR) : NULL;
 }
 
 static bool is_at_or_after(struct bytes cursor, struct bytes other)
 {
     struct version_vector vectors[2] = {0};
-    struct reason ignored;
-    bool result = resume_cursor_parse(cursor, &vectors[0], NULL, &ignored) == 0 &&
-                  resume_cursor_parse(other, &vectors[1], NULL, &ignored) == 0 &&
+    bool result = resume_cursor_parse(cursor, &vectors[0], NULL, NULL) == 0 &&
+                  resume_cursor_parse(other, &vectors[1], NULL, NULL) == 0 &&
                   version_vector_includes(&vectors[0], &vectors[1]);
     version_vector_deinit(&vectors[0]);
     version_vector_deinit(&vectors[1]);
@@ -80,92 +76,133 @@ static bool is_at_or_after(struct bytes cursor, struct bytes other)
 
 // FILE.resume counts for its own cursor and all later ones, so not if somebody has set FILE back.
 // If it cannot be used, the consumer may get a notice once more.
-static int add_accounted(struct cursor_file *file, struct buffer *cursor)
+static int add_accounted(const struct cursor_file *file, struct buffer *bare)
 {
+    char path[PATH_MAX];
     struct buffer text = {0};
-    struct reason ignored;
-    int fd = open(file->path_resume, O_RDONLY | O_CLOEXEC);
-    bool is_valid = fd >= 0 && read_whole(fd, CURSOR_FILE_BYTES_MAX, &text) &&
-                    parse(file->path_resume, &text, &ignored) == 0 &&
-                    accounted_part(buffer_bytes(cursor)).length == 0 &&
-                    is_at_or_after(buffer_bytes(cursor), buffer_bytes(&text));
-    struct bytes accounted = is_valid ? accounted_part(buffer_bytes(&text)) : (struct bytes){0};
-    bool has_failed = buffer_append(&file->accounted, accounted) ||
-                      buffer_append(cursor, accounted) || buffer_append(cursor, bytes_of("", 1));
-    cursor->length -= !has_failed;
-    if (fd >= 0) {
-        close(fd);
-    }
+    bool counts = !find_accounted(bare) && read_side(file, "resume", path, &text) == 0 &&
+                  is_at_or_after(buffer_bytes(bare), buffer_bytes(&text));
+    const char *accounted = counts ? find_accounted(&text) : NULL;
+    int err = accounted ? buffer_append(bare, bytes_of(accounted, strlen(accounted) + 1)) : 0;
     buffer_deinit(&text);
-    return has_failed ? ERR_MEMORY : 0;
+    return err;
 }
 
-int cursor_file_open(struct cursor_file *file, const char *path, struct buffer *cursor_out,
-                     struct reason *reason)
+// Makes the line from a bare cursor and its side files.
+static int join_sides(struct cursor_file *file, struct buffer *bare, struct reason *reason)
 {
-    *file = (struct cursor_file){.path = path};
-    if (!path) {
-        return CURSOR_FILE_NEW;
+    char path[PATH_MAX];
+    struct buffer cluster = {0};
+    int error = read_side(file, "cluster", path, &cluster);
+    int err = 0;
+    if (error != ENOENT && (error != 0 || !is_uuid(&cluster))) {
+        err = reason_set(reason, ERR_INVALID,
+                         "%s does not name a cluster: delete it if %s belongs to the cluster you "
+                         "use",
+                         path, file->path);
+    } else if (add_accounted(file, bare) != 0 ||
+               cursor_to_opaque((const char *)bare->data, error ? "" : (const char *)cluster.data,
+                                &file->line) != 0) {
+        err = reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
-    bool has_paths = asprintf(&file->path_temporary, "%s.tmp", path) >= 0 &&
-                     asprintf(&file->path_cluster, "%s.cluster", path) >= 0 &&
-                     asprintf(&file->path_resume, "%s.resume", path) >= 0;
-    if (!has_paths) {
-        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
-    }
-    file->owner = file_owner_of_file(path);
+    buffer_deinit(&cluster);
+    return err;
+}
+
+// A file with such a name and other contents is the user's. After a failure the next run tries
+// again.
+static void delete_sides(const struct cursor_file *file)
+{
     WRITE_AS(file->owner);
-    int outcome = CURSOR_FILE_NEW;
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 && errno != ENOENT) {
-        return reason_set(reason, ERR_IO, "cannot read cursor file %s: %s", path, strerror(errno));
+    char path[PATH_MAX];
+    struct buffer text = {0};
+    if (read_side(file, "resume", path, &text) == 0 && find_accounted(&text) && sync_parent(path)) {
+        unlink(path);
     }
-    if (fd >= 0) {
-        if (!read_whole(fd, CURSOR_FILE_BYTES_MAX, cursor_out)) {
-            outcome =
-                reason_set(reason, ERR_IO, "cannot read cursor file %s: %s", path, strerror(errno));
-        } else {
-            outcome = parse(path, cursor_out, reason);
-            outcome = outcome != 0 ? outcome : read_cluster(file, reason);
-        }
-        close(fd);
+    buffer_clear(&text);
+    if (read_side(file, "cluster", path, &text) == 0 && is_uuid(&text) && sync_parent(path)) {
+        unlink(path);
     }
-    if (outcome < 0) {
-        return outcome;
+    buffer_deinit(&text);
+}
+
+// --- The file ----------------------------------------------------------------------------------
+
+static int read_line(struct cursor_file *file, struct reason *reason)
+{
+    int error = read_text(file->path, &file->line);
+    if (error != 0) {
+        return error == ENOENT ? 0
+                               : reason_set(reason, ERR_IO, "cannot read cursor file %s: %s",
+                                            file->path, strerror(error));
     }
-    file->is_new = outcome == CURSOR_FILE_NEW;
-    if (!file->is_new && add_accounted(file, cursor_out) != 0) {
-        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    const char *line = (const char *)file->line.data;
+    struct reason why = {.text = "it contains a NUL"};
+    struct buffer bare = {0};
+    int err = strlen(line) == file->line.length ? cursor_to_bare(line, &bare, &why) : ERR_INVALID;
+    if (err != 0) {
+        reason_set(reason, err,
+                   "cursor file %s does not contain a cursor: %s; delete it to start over",
+                   file->path, why.text);
+    } else if (!cursor_is_opaque(line)) {
+        file->is_old = true;
+        err = join_sides(file, &bare, reason);
     }
-    if (file->accounted.length == 0) {
-        unlink(file->path_resume); // a later cursor would make it count
-    }
-    fd = open(file->path_temporary, O_WRONLY | O_CREAT | O_CLOEXEC, 0666);
+    buffer_deinit(&bare);
+    return err;
+}
+
+static int fail_to_write(const struct cursor_file *file, struct reason *reason)
+{
+    return reason_set(reason, ERR_IO, "cannot write cursor file %s: %s", file->path,
+                      strerror(errno));
+}
+
+static int try_writing(const struct cursor_file *file, struct reason *reason)
+{
+    WRITE_AS(file->owner);
+    int fd = open(file->path_temporary, O_WRONLY | O_CREAT | O_CLOEXEC, 0666);
     if (fd < 0) {
-        return reason_set(reason, ERR_IO, "cannot write cursor file %s: %s", path, strerror(errno));
+        return fail_to_write(file, reason);
     }
     close(fd);
     unlink(file->path_temporary);
-    return outcome;
+    return 0;
+}
+
+int cursor_file_open(struct cursor_file *file, const char *path, struct reason *reason)
+{
+    *file = (struct cursor_file){.path = path};
+    if (!path) {
+        return 0;
+    }
+    if (asprintf(&file->path_temporary, "%s.tmp", path) < 0) {
+        file->path_temporary = NULL;
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    file->owner = file_owner_of_file(path);
+    int err = read_line(file, reason);
+    if (err == 0 && !file->is_old) {
+        delete_sides(file);
+    }
+    return err != 0 ? err : try_writing(file, reason);
 }
 
 void cursor_file_close(struct cursor_file *file)
 {
     free(file->path_temporary);
-    free(file->path_cluster);
-    free(file->path_resume);
-    buffer_deinit(&file->accounted);
-    buffer_deinit(&file->written);
+    buffer_deinit(&file->line);
 }
 
-static bool replace(const struct cursor_file *file, const char *path, struct bytes text)
+static bool replace(const struct cursor_file *file, struct bytes line)
 {
     WRITE_AS(file->owner);
     int fd = open(file->path_temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666);
     if (fd < 0) {
         return false;
     }
-    bool is_written = write_whole(fd, text) && rename(file->path_temporary, path) == 0;
+    bool is_written = write_whole(fd, line) && write_whole(fd, bytes_of("\n", 1)) &&
+                      rename(file->path_temporary, file->path) == 0;
     if (is_written && sync_if_supported(fd)) {
         return close(fd) == 0;
     }
@@ -176,106 +213,30 @@ static bool replace(const struct cursor_file *file, const char *path, struct byt
     return false;
 }
 
-int cursor_file_belongs(struct cursor_file *file, const char *cluster, struct reason *reason)
-{
-    char line[CURSOR_FILE_CLUSTER_SIZE + 1];
-    bool is_none = strspn(cluster, "0-") == strlen(cluster);
-    if (!file->path || file->cluster[0] || is_none) {
-        return 0;
-    }
-    int length = snprintf(line, sizeof line, "%s\n", cluster);
-    if (!replace(file, file->path_cluster, bytes_of(line, (size_t)length))) {
-        return reason_set(reason, ERR_IO, "cannot write %s: %s", file->path_cluster,
-                          strerror(errno));
-    }
-    snprintf(file->cluster, sizeof file->cluster, "%s", cluster);
-    return 0;
-}
-
-static int write_accounted(struct cursor_file *file, struct bytes cursor, struct reason *reason)
-{
-    struct bytes accounted = accounted_part(cursor);
-    if (accounted.length == 0 || bytes_equal(accounted, buffer_bytes(&file->accounted))) {
-        return 0;
-    }
-    if (!replace(file, file->path_resume, cursor)) {
-        return reason_set(reason, ERR_IO, "cannot write %s: %s", file->path_resume,
-                          strerror(errno));
-    }
-    buffer_clear(&file->accounted);
-    int err = buffer_append(&file->accounted, accounted);
-    return err != 0 ? reason_set(reason, err, "%s", err_text(err)) : 0;
-}
-
-static int write_position(struct cursor_file *file, struct bytes cursor, struct instant now,
-                          struct reason *reason)
-{
-    struct buffer text = {0};
-    int err = buffer_append(&text, cursor);
-    err = err != 0 ? err : buffer_append(&text, bytes_of("\n", 1));
-    if (err != 0) {
-        buffer_deinit(&text);
-        return reason_set(reason, err, "%s", err_text(err));
-    }
-    if (!bytes_equal(buffer_bytes(&text), buffer_bytes(&file->written)) &&
-        !replace(file, file->path, buffer_bytes(&text))) {
-        buffer_deinit(&text);
-        return reason_set(reason, ERR_IO, "cannot write cursor file %s: %s", file->path,
-                          strerror(errno));
-    }
-    buffer_deinit(&file->written);
-    file->written = text;
-    file->changed = now;
-    return 0;
-}
-
-// FILE.resume must not get ahead of FILE, because it would not count then. A new FILE comes second,
-// so that it never exists alone.
-int cursor_file_write(struct cursor_file *file, struct bytes cursor, struct instant now,
-                      struct reason *reason)
+int cursor_file_write(struct cursor_file *file, const char *cluster, const char *cursor,
+                      struct instant now, struct reason *reason)
 {
     if (!file->path) {
         return 0;
     }
-    int err = file->is_new ? write_accounted(file, cursor, reason) : 0;
+    struct buffer line = {0};
+    int err = cursor_to_opaque(cursor, cluster, &line);
+    bool is_due = file->is_old || !bytes_equal(buffer_bytes(&line), buffer_bytes(&file->line));
     if (err != 0) {
+        reason_set(reason, err, "%s", err_text(err));
+    } else if (is_due && !replace(file, buffer_bytes(&line))) {
+        err = fail_to_write(file, reason);
+    }
+    if (err != 0) {
+        buffer_deinit(&line);
         return err;
     }
-    file->is_new = false;
-    struct bytes position = bytes_of(cursor.data, cursor.length - accounted_part(cursor).length);
-    err = write_position(file, position, now, reason);
-    return err != 0 ? err : write_accounted(file, cursor, reason);
-}
-
-static int sync_names(const struct cursor_file *file, struct reason *reason)
-{
-    return sync_parent(file->path)
-               ? 0
-               : reason_set(reason, ERR_IO, "cannot sync the directory of %s: %s", file->path,
-                            strerror(errno));
-}
-
-// The cursor may move back, so FILE.resume comes first, as for a new file.
-int cursor_file_move(struct cursor_file *file, const char *cluster, struct bytes cursor,
-                     struct reason *reason)
-{
-    if (!file->path) {
-        return 0;
+    if (file->is_old) {
+        delete_sides(file);
+        file->is_old = false;
     }
-    if (accounted_part(cursor).length == 0) {
-        unlink(file->path_resume);
-    }
-    buffer_clear(&file->accounted);
-    file->is_new = true;
-    int err = cursor_file_write(file, cursor, file->changed, reason);
-    if (err != 0) {
-        return err;
-    }
-    err = sync_names(file, reason);
-    if (err != 0) {
-        return err;
-    }
-    file->cluster[0] = '\0';
-    err = cursor_file_belongs(file, cluster, reason);
-    return err != 0 ? err : sync_names(file, reason);
+    buffer_deinit(&file->line);
+    file->line = line;
+    file->changed = is_due ? now : file->changed;
+    return 0;
 }

@@ -6,4 +6,4 @@
 // Appends "caught-up", "heartbeat" or "gone" with the subscription's cursor, and nothing for other
 // marks. ERR_MEMORY.
 int mark_line_append(struct buffer *out, struct weir *weir, uint64_t subscription,
-                     const struct weir_mark *mark) MUST_CHECK;
+                     const char *cluster, const struct weir_mark *mark) MUST_CHECK;

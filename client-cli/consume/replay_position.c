@@ -1,8 +1,10 @@
 // The position counts in one part of the archive (archive_parts.h). It enters the next part by
 // being cut to the seals of that restore.
 
+#include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/consume/replay_state.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/model/reading/resume_cursor.h"
 
 int replay_advance_to(struct replay *replay, struct bytes cursor)
@@ -43,41 +45,57 @@ int replay_save_position(struct replay *replay)
     if (err != 0 || !file->path) {
         return err;
     }
-    const char *cluster = cluster_of(replay);
-    err = file->cluster[0] && strcmp(file->cluster, cluster) != 0
-              ? cursor_file_move(file, cluster, buffer_bytes(&replay->cursor), &reason)
-              : cursor_file_belongs(file, cluster, &reason);
-    if (err == 0) {
-        err = cursor_file_write(file, buffer_bytes(&replay->cursor), clock_now(), &reason);
-    }
+    err = cursor_file_write(file, cluster_of(replay), (const char *)replay->cursor.data,
+                            clock_now(), &reason);
     return err == 0 ? 0 : archive_fail(&replay->archive, err, "%s", reason.text);
 }
 
-int replay_open_cursor_file(struct replay *replay, bool starts_there)
+int replay_open_cursor_file(struct replay *replay)
 {
-    struct cursor_file *file = &replay->cursor_file;
     struct reason reason = {0};
-    cursor_file_close(file);
-    buffer_clear(&replay->cursor);
-    int outcome = cursor_file_open(file, replay->options.cursor_file, &replay->cursor, &reason);
-    if (outcome < 0) {
-        return archive_fail(&replay->archive, outcome, "%s", reason.text);
+    cursor_file_close(&replay->cursor_file);
+    int err = cursor_file_open(&replay->cursor_file, replay->options.cursor_file, &reason);
+    return err == 0 ? 0 : archive_fail(&replay->archive, err, "%s", reason.text);
+}
+
+// For the cursor of a cluster that has never owned the archive. Only a node can know that cluster
+// as an ancestor.
+static int start_before_parts(struct replay *replay, const char *label, const char *cursor,
+                              bool has_node)
+{
+    struct ancestry ancestry = {0};
+    int err;
+    if (has_node && ancestry_ask(replay->cli, (struct saved_position){cursor}, &ancestry) != 0) {
+        err = ERR_CONNECT;
+    } else if (ancestry.former[0] && strcmp(ancestry.cluster, cluster_of(replay)) == 0) {
+        enum on_loss on_loss = consumer_on_loss(&replay->options);
+        err = ancestry_accept(replay->cli, &ancestry, label, cursor, on_loss) == 0
+                  ? replay_advance_to(replay, buffer_bytes(&ancestry.next))
+                  : ERR_FOREIGN;
+    } else {
+        err = archive_fail(&replay->archive, ERR_FOREIGN,
+                           "%s: the cursor is of another cluster than the archive, which is of %s. "
+                           "If its cluster was restored from that one, keep it: read at a node of "
+                           "its cluster, or let that take the archive over. Otherwise start over "
+                           "without the cursor, and delete its file",
+                           label, replay->archive.file.cluster);
     }
-    size_t part = 0;
-    outcome = file->cluster[0] ? archive_parts_find(&replay->parts, file->cluster, &part) : 0;
+    ancestry_deinit(&ancestry);
+    return err;
+}
+
+int replay_start_at(struct replay *replay, const char *label, const char *cursor, bool has_node)
+{
+    int outcome = cursor_is_opaque(cursor)
+                      ? archive_parts_find(&replay->parts, cursor, &replay->position.part)
+                      : 0;
     if (outcome == ARCHIVE_END) {
-        return archive_fail(
-            &replay->archive, ERR_FOREIGN,
-            "the cursor in %s belongs to cluster %s, and the archive to %s; to "
-            "start over, delete the file. But if the first was restored from the second, keep it: "
-            "read at a node of the first, or let that take the archive over",
-            file->path, file->cluster, replay->archive.file.cluster);
+        return start_before_parts(replay, label, cursor, has_node);
     }
-    if (outcome != 0 || !starts_there || replay->cursor.length == 0) {
-        return outcome;
+    if (outcome == 0) {
+        outcome = check_memory(replay, cursor_to_bare(cursor, &replay->cursor, NULL));
     }
-    replay->position.part = part;
-    return replay_advance_to(replay, buffer_bytes(&replay->cursor));
+    return outcome != 0 ? outcome : replay_advance_to(replay, buffer_bytes(&replay->cursor));
 }
 
 // Whether the position has passed events that the restore has lost and the archive lacks.
@@ -115,7 +133,7 @@ int replay_enter_part(struct replay *replay, size_t part, const struct version_v
                               : "");
         err = check_memory(
             replay, archive_cursor_cut(&replay->position.cursor, &replay->accounted, &old->seals));
-        if (err == 0 && replay->cursor_file.cluster[0]) {
+        if (err == 0 && cursor_file_line(&replay->cursor_file)) {
             err = replay_save_position(replay);
         }
     }

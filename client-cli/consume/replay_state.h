@@ -68,8 +68,12 @@ int replay_advance_to(struct replay *replay, struct bytes cursor) MUST_CHECK;
 // Call it only when everything before the position has left the output.
 int replay_save_position(struct replay *replay) MUST_CHECK;
 
-// Opens the cursor file, and takes the position from it if `starts_there` and it has one.
-int replay_open_cursor_file(struct replay *replay, bool starts_there) MUST_CHECK;
+// Opens the cursor file, or reads it again.
+int replay_open_cursor_file(struct replay *replay) MUST_CHECK;
+
+// Takes the first position from a cursor in either form. A bare one counts in the newest part.
+int replay_start_at(struct replay *replay, const char *label, const char *cursor,
+                    bool has_node) MUST_CHECK;
 
 // Moves the position into a newer part. `archived` is the end of its part, which the operator has
 // accepted in a takeover, or NULL. The output must be empty.

@@ -3,8 +3,9 @@
 
 #include "client/weir.h"
 #include "proto/model/events/version_vector.h"
+#include "proto/model/reading/position_resume.h"
 
-enum { LINK_FORMER_MAX = 16, LINK_STUCK_SIZE = 480 };
+enum { LINK_FORMER_MAX = FORMER_CLUSTERS_MAX, LINK_STUCK_SIZE = 480 };
 
 // The uuids of a cluster, and of those from whose backups it was restored.
 struct link_cluster {
@@ -17,3 +18,24 @@ struct link_cluster {
     uint64_t restore_counter;          // as in struct weir_connection
     const struct version_vector *held; // of a target, when its position was read; or NULL
 };
+
+// The result borrows the cluster's texts.
+static inline struct lineage link_cluster_lineage(const struct link_cluster *cluster)
+{
+    struct lineage lineage = {.cluster = cluster->id,
+                              .formers_count = cluster->former_count,
+                              .is_incomplete = cluster->may_lack_seals || cluster->may_lack_former};
+    for (size_t i = 0; i < cluster->former_count; i++) {
+        lineage.formers[i] = cluster->former[i];
+        lineage.seals[i] = cluster->seals[i];
+    }
+    return lineage;
+}
+
+// As lineage_relate.
+static inline struct resumption link_cluster_relate(const struct link_cluster *cluster,
+                                                    const char *id)
+{
+    const struct lineage lineage = link_cluster_lineage(cluster);
+    return lineage_relate(&lineage, id);
+}

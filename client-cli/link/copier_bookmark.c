@@ -31,10 +31,10 @@ static enum owner find_owner(const struct copier *copier, const struct copier_bo
     if (bookmark->owner.kind != BOOKMARK_LINK) {
         return bookmark->owner.kind == BOOKMARK_HALTED_LINK ? OWNER_HALTED : OWNER_OTHER;
     }
-    const char *id = bookmark->owner.id;
-    return strcmp(id, copier->target.id) == 0              ? OWNER_TARGET
-           : copier_cluster_is_or_was(&copier->target, id) ? OWNER_FORMER_TARGET
-                                                           : OWNER_OTHER;
+    struct resumption owner = link_cluster_relate(&copier->target, bookmark->owner.id);
+    return owner.verdict == RESUME_GO ? OWNER_TARGET
+           : owner.former             ? OWNER_FORMER_TARGET
+                                      : OWNER_OTHER;
 }
 
 static void describe_owner(const struct copier_bookmark *bookmark, char out[COPIER_OWNER_SIZE])

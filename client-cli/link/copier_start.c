@@ -84,18 +84,15 @@ static bool check_stored(struct copier *copier, struct instant now)
 {
     const struct link_position *stored = &copier->stored;
     const struct link_position *own = &copier->next;
-    bool is_foreign = !copier_cluster_is_or_was(&copier->source, stored->source) &&
-                      !link_history_leads_to(&stored->history, &copier->source);
-    bool awaits_seals =
-        copier->source.may_lack_seals && strcmp(copier->source.id, stored->source) != 0;
-    if ((is_foreign && copier->source.may_lack_former) || awaits_seals) {
+    enum resume_verdict verdict = link_cluster_relate(&copier->source, stored->source).verdict;
+    if (verdict == RESUME_WAIT) {
         copier_fail(copier, STATUS_FAILURE,
                     "the source's node is catching up, and cannot tell yet whether its cluster was "
                     "restored",
                     now);
         return false;
     }
-    if (is_foreign) {
+    if (verdict == RESUME_FOREIGN && !link_history_leads_to(&stored->history, &copier->source)) {
         refuse_source(copier, now);
         return false;
     }
@@ -164,7 +161,7 @@ static int cut_stored(struct copier *copier)
         return 0;
     }
     link_history_deinit(&stored->history); // it has only one cursor for all patterns
-    const char *seals = link_history_find_seals(&copier->source, stored->source);
+    const char *seals = link_cluster_relate(&copier->source, stored->source).seals;
     return link_coverage_cut(&stored->earlier, seals ? seals : "@");
 }
 
@@ -248,7 +245,8 @@ static int read_replaced(struct copier *copier, const struct weir_event *event)
 {
     struct reason ignored;
     int err = link_position_parse(bytes_from(event->data), &copier->stored, &ignored);
-    if (err == 0 && copier_cluster_is_or_was(&copier->source, copier->stored.source)) {
+    struct resumption source = link_cluster_relate(&copier->source, copier->stored.source);
+    if (err == 0 && (source.verdict == RESUME_GO || source.former)) {
         return inherit_stored(copier);
     }
     if (err == 0) {

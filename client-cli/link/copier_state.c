@@ -24,16 +24,6 @@ void copier_halt_clear(struct copier *copier)
     copier->halt = (struct copier_halt){0};
 }
 
-bool copier_cluster_is_or_was(const struct link_cluster *cluster, const char *id)
-{
-    for (size_t i = 0; i < cluster->former_count; i++) {
-        if (strcmp(cluster->former[i], id) == 0) {
-            return true;
-        }
-    }
-    return strcmp(cluster->id, id) == 0;
-}
-
 struct duration copier_interval(const struct copier *copier, int64_t usual_ms)
 {
     struct duration usual = duration_ms(usual_ms);

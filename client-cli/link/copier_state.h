@@ -43,8 +43,6 @@ struct duration copier_interval(const struct copier *copier, int64_t usual_ms);
 // Replaces *text by a copy of `value`, which may be NULL. ERR_MEMORY.
 int copier_set_text(char **text, const char *value) MUST_CHECK;
 
-bool copier_cluster_is_or_was(const struct link_cluster *cluster, const char *id);
-
 // Whether this is a reset with --from or --since.
 static inline bool copier_review_has_new_start(const struct copier *copier)
 {

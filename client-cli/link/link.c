@@ -101,7 +101,7 @@ static void check_together(void *input, struct option_parser *parser)
     options->action = parser->action;
     bool sends = options->patterns[SEND].count > 0;
     bool receives = options->patterns[RECEIVE].count > 0;
-    parser->http_cursors.source = sends ? &parser->cli->connection : &options->remote;
+    parser->cursors[CURSOR_START].label = NULL; // the source judges it, if it is needed
     if (options->action == ACTION_LIST) {
         return;
     }

@@ -93,16 +93,6 @@ void link_history_write(const struct link_history *history, struct json_writer *
     buffer_deinit(&text);
 }
 
-const char *link_history_find_seals(const struct link_cluster *cluster, const char *ancestor)
-{
-    for (size_t i = 0; i < cluster->former_count; i++) {
-        if (strcmp(cluster->former[i], ancestor) == 0) {
-            return cluster->seals[i];
-        }
-    }
-    return NULL;
-}
-
 // Returns how many of the cluster's ancestors, newest first, lead back to the oldest known one.
 static size_t count_ancestors(const struct link_history *history,
                               const struct link_cluster *cluster)
@@ -163,7 +153,7 @@ static int enter_source(struct link_history *history, const char *left,
     for (size_t i = 0; err == 0 && i < history->count; i++) {
         struct link_former *former = &history->formers[i];
         struct version_vector before = former->shared;
-        const char *seals = link_history_find_seals(cluster, former->id);
+        const char *seals = link_cluster_relate(cluster, former->id).seals;
         former->shared = (struct version_vector){0};
         err = seals ? version_vector_parse(bytes_of_text(seals), &former->shared, NULL) : 0;
         const struct version_vector *had =

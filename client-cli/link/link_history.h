@@ -26,9 +26,6 @@ int link_history_read(struct link_history *history, struct bytes item,
 // Writes a comma and a member of a position, or nothing.
 void link_history_write(const struct link_history *history, struct json_writer *to);
 
-// Returns the cluster's seals of one of its ancestors, or NULL if it has not told any.
-const char *link_history_find_seals(const struct link_cluster *cluster, const char *ancestor);
-
 // Whether the cluster was restored from a former source, and is not one itself.
 bool link_history_leads_to(const struct link_history *history, const struct link_cluster *cluster);
 

@@ -156,6 +156,31 @@ static int find_untold_removals(struct link_end *source, const struct link_posit
     return outcome == WEIR_ERR_DENIED ? 0 : outcome; // the token may have lost a former pattern
 }
 
+// Makes a cursor from --from fit the source. A refusal sets the copier's step.
+static int resume_start(const struct link_end *source, struct copier *copier,
+                        struct weir_subscribe_options *start, struct buffer *next)
+{
+    if (start->start != WEIR_START_CURSOR || copier->next.cursor) {
+        return 0;
+    }
+    const struct lineage node = link_cluster_lineage(&source->cluster);
+    struct resumption found;
+    int err = position_resume(&node, (struct saved_position){start->start_cursor}, next, &found);
+    if (err != 0) {
+        return err;
+    }
+    start->start_cursor = (const char *)next->data;
+    if (found.verdict == RESUME_WAIT) {
+        copier_fail(copier, STATUS_FAILURE, found.cause, clock_now());
+    } else if (found.verdict < RESUME_RESTORED) {
+        copier_refuse(copier, clock_now(), "--from does not fit the source: %s. %s%s", found.cause,
+                      next->data ? "To go on from the end of the backup, use "
+                                 : "Check the addresses",
+                      next->data ? start->start_cursor : "");
+    }
+    return 0;
+}
+
 // The cursor of a fresh start accounts for all removals so far, and that of the position holds only
 // for its own patterns. So if a notice is due, the link goes back to a bare cursor, which gets all.
 static int find_start(struct link_end *source, struct copier *copier,
@@ -243,7 +268,13 @@ int link_review(struct link_end *source, struct link_end *target, struct copier 
 {
     *failed_out = source;
     int outcome = check_replaced(source, copier);
-    if (outcome != 0 || (outcome = find_start(source, copier, start)) != 0 ||
+    struct buffer cursor = {0};
+    if (outcome == 0 && (outcome = resume_start(source, copier, &start, &cursor)) == 0 &&
+        copier->step == COPIER_REVIEW) {
+        outcome = find_start(source, copier, start);
+    }
+    buffer_deinit(&cursor);
+    if (outcome != 0 || copier->step != COPIER_REVIEW ||
         (outcome = check_start(source, copier)) != 0 || copier->step != COPIER_REVIEW) {
         return outcome;
     }

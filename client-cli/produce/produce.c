@@ -114,10 +114,34 @@ static void prepare_final(struct options *options, struct option_parser *parser)
     attributes->list[attributes->count] = attribute_to(&final);
 }
 
+enum { NEXT_NODE_TIMEOUT_MS = 5000 };
+
+static void set_patience(struct options *options)
+{
+    struct producer_options *produce = &options->produce;
+    produce->is_stream = options->lines || options->json;
+    produce->awaits_repeats = !produce->is_stream && !options->has_connect_timeout;
+    produce->start_timeout_ms = options->connect_timeout_ms;
+    produce->lost_timeout_ms = options->connect_timeout_ms;
+    if (!options->has_connect_timeout && produce->is_stream) {
+        produce->start_timeout_ms = START_TIMEOUT_MS;
+        produce->lost_timeout_ms = UINT64_MAX;
+        return;
+    }
+    // With several nodes, events that one has refused go to the next.
+    struct connection_addresses addresses;
+    connection_options_addresses(options->connection, &addresses);
+    if (!options->has_connect_timeout && addresses.count > 1) {
+        produce->lost_timeout_ms = NEXT_NODE_TIMEOUT_MS;
+    }
+}
+
 static void check_together(void *input, struct option_parser *parser)
 {
     struct options *options = input;
     options->has_connect_timeout = option_value(parser, "connect-timeout") != NULL;
+    set_patience(options);
+    parser->patience_ms = options->produce.start_timeout_ms;
     if (options->lines && options->json) {
         option_refuse(parser, "--lines and --json cannot be combined");
     }
@@ -615,28 +639,6 @@ static int produce_all(const struct cli *cli, const struct options *options,
     return status;
 }
 
-enum { NEXT_NODE_TIMEOUT_MS = 5000 };
-
-static void set_patience(struct options *options)
-{
-    struct producer_options *produce = &options->produce;
-    produce->is_stream = options->lines || options->json;
-    produce->awaits_repeats = !produce->is_stream && !options->has_connect_timeout;
-    produce->start_timeout_ms = options->connect_timeout_ms;
-    produce->lost_timeout_ms = options->connect_timeout_ms;
-    if (!options->has_connect_timeout && produce->is_stream) {
-        produce->start_timeout_ms = START_TIMEOUT_MS;
-        produce->lost_timeout_ms = UINT64_MAX;
-        return;
-    }
-    // With several nodes, events that one has refused go to the next.
-    struct connection_addresses addresses;
-    connection_options_addresses(options->connection, &addresses);
-    if (!options->has_connect_timeout && addresses.count > 1) {
-        produce->lost_timeout_ms = NEXT_NODE_TIMEOUT_MS;
-    }
-}
-
 static void set_time_limit(struct options *options)
 {
     struct producer_options *produce = &options->produce;
@@ -669,7 +671,6 @@ static int run(struct cli *cli, int argc, char **argv)
     options.produce.is_quiet = cli->connection.is_quiet;
     options.produce.after = options.after.cursor;
     options.produce.after_timeout_ms = options.after.timeout_ms;
-    set_patience(&options);
     set_time_limit(&options);
     options.produce.batch_events_max =
         options.produce.is_stream ? produce_input_batch_max(options.in_flight_max) : 0;

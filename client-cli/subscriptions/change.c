@@ -223,7 +223,7 @@ int change_run(const struct cli *cli, const struct change_options *options)
     }
     struct weir *weir = NULL;
     struct weir_options client = {.reconnect = WEIR_RECONNECT_NEVER};
-    int status = definition_open_node(cli, &client, options->change.name, &weir);
+    int status = definition_open_node(cli, &client, options->change.name, &weir, NULL);
     if (status != 0) {
         return status;
     }
@@ -239,7 +239,7 @@ int change_run_set(const struct cli *cli, const struct change_options *options)
 {
     struct weir *weir = NULL;
     struct weir_options client = {.reconnect = WEIR_RECONNECT_NEVER};
-    int status = definition_open_node(cli, &client, options->change.name, &weir);
+    int status = definition_open_node(cli, &client, options->change.name, &weir, NULL);
     if (status != 0) {
         return status;
     }

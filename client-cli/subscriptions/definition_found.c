@@ -203,10 +203,11 @@ static int go_back_if_only_there(const struct cli *cli, struct weir_options *opt
 }
 
 int definition_open_node(const struct cli *cli, struct weir_options *options, const char *name,
-                         struct weir **weir_out)
+                         struct weir **weir_out, struct cli_peer *peer_out)
 {
     struct weir_options again = *options;
-    int status = cli_open_with(cli, options, weir_out);
+    struct cli_peer ignored;
+    int status = cli_open_peer(cli, options, -1, weir_out, peer_out ? peer_out : &ignored);
     if (status != 0) {
         return status;
     }

@@ -22,6 +22,7 @@ const char *definition_difference(const struct weir_definition *asked,
                                   const struct weir_definition *actual);
 
 // Connects to the node that reaches the most members, unless only the first node knows the
-// subscription `name` (may be NULL). Returns 0, or says why not and returns the exit status.
+// subscription `name` (may be NULL). `peer_out` (may be NULL) gets the first node. Returns 0, or
+// says why not and returns the exit status.
 int definition_open_node(const struct cli *cli, struct weir_options *options, const char *name,
-                         struct weir **weir_out);
+                         struct weir **weir_out, struct cli_peer *peer_out);

@@ -89,9 +89,8 @@ static void start_at_time(void *input, const char *text, struct option_parser *p
 
 static const struct option_row start_rows[] = {
     {"from", 0, "WHERE", &start_group,
-     "Start at: beginning, end, an event ID or a cursor. The cursor may be from HTTP (default: "
-     "beginning)",
-     .set = set_from, .choices = start_choices, .is_usual = true},
+     "Start at: beginning, end, an event ID or a cursor (default: beginning)", .set = set_from,
+     .choices = start_choices, .is_usual = true},
     {"from-number", 0, "N", &start_group,
      "Start at number N of the subscription's only namespace; at most its version + 1",
      AS_NUMBER(struct definition_options, definition.start_number, 1, INT64_MAX),

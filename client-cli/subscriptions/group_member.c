@@ -48,7 +48,7 @@ int group_member_open(struct group_member *member, const struct cli *cli, int si
         .repeats = true,
         .pending_bytes_max = UINT64_MAX,
     };
-    return definition_open_node(&woken, &client, options->name, &member->weir);
+    return definition_open_node(&woken, &client, options->name, &member->weir, NULL);
 }
 
 static void say_other_events(const struct group_member *member, const char *verb,

@@ -18,6 +18,7 @@
 #include "client-cli/subscriptions/replay_count.h"
 #include "client-cli/subscriptions/subscriptions_print.h"
 #include "client-cli/subscriptions/unpark.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/text/rate.h"
 
 enum { QUESTION_LENGTH = 512, SHOWN_AT_ONCE = 64, STATUS_WAIT_MS = 2000 };
@@ -45,6 +46,7 @@ struct options {
     struct replay_options replay;
     bool is_dry_run;
     struct weir_tuning pacing;
+    struct cli_peer peer;
 };
 
 static const struct action actions[] = {
@@ -236,11 +238,29 @@ static int print_row(struct output *output, const struct options *options,
                      const char *parked)
 {
     bool is_list = options->action == ACTION_LIST;
-    if (options->format == FORMAT_JSON) {
-        return subscriptions_print_json(output, row, is_list ? NULL : result);
+    if (is_list && options->format != FORMAT_JSON) {
+        return subscriptions_print_line(output, row, parked);
     }
-    return is_list ? subscriptions_print_line(output, row, parked)
-                   : subscriptions_print_whole(output, row, result);
+    struct buffer cursor = {0};
+    struct buffer up_to = {0};
+    struct weir_subscription_row shown = *row;
+    struct weir_gone gone;
+    int err = cursor_to_opaque(row->cursor, options->peer.cluster, &cursor);
+    shown.cursor = (const char *)cursor.data;
+    if (err == 0 && row->gone && options->format == FORMAT_JSON) {
+        gone = *row->gone;
+        err = cursor_to_opaque(gone.up_to, options->peer.cluster, &up_to);
+        gone.up_to = (const char *)up_to.data;
+        shown.gone = &gone;
+    }
+    if (err == 0) {
+        err = options->format == FORMAT_JSON
+                  ? subscriptions_print_json(output, &shown, is_list ? NULL : result)
+                  : subscriptions_print_whole(output, &shown, result);
+    }
+    buffer_deinit(&up_to);
+    buffer_deinit(&cursor);
+    return err;
 }
 
 // Prints the rows of a result. `parked` is for a line of the list. 0 or ERR_*, after saying so.
@@ -555,7 +575,8 @@ static int run(struct cli *cli, int argc, char **argv)
         return run_change(cli, &options);
     }
     struct weir_options client = {.reconnect = WEIR_RECONNECT_NEVER};
-    status = status != 0 ? status : definition_open_node(cli, &client, options.name, &weir);
+    status = status != 0 ? status
+                         : definition_open_node(cli, &client, options.name, &weir, &options.peer);
     if (status != 0) {
         return status;
     }

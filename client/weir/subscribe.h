@@ -134,7 +134,8 @@ WEIR_API int weir_resume_cursor(struct weir *weir, uint64_t subscription,
                                 const char **cursor_out) WEIR_MUST_CHECK;
 
 // Checks a cursor that was saved in the cluster with this uuid, and gives the cursor to subscribe
-// with, valid until the next call. Open the client without `cluster` in its options.
+// with, valid until the next call. Open the client without `cluster` in its options. A cursor from
+// HTTP or the command names its cluster itself, so `cluster` may be NULL.
 // 0: the client is in that cluster, or in one restored from it with all events up to the cursor.
 // WEIR_ERR_FOREIGN with a cursor: the reader may have seen events that the restore has lost; that
 // cursor goes on regardless. WEIR_ERR_FOREIGN with NULL: the clusters are unrelated, or the node

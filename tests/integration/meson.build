@@ -232,6 +232,7 @@ integration_tests = {
   },
   'reading': {
     'boundary': 180,
+    'cursors': 120,
     'filters': 120,
     'latest': 120,
     'patterns': 120,

@@ -19,6 +19,7 @@ def model(*names: str) -> list[str]:
 
 PROGRAM = BASE + TEXT + ["client/weir.h", "client/weir_json.h"]  # as any user of libweir
 PROGRAM += model("requests/error_text")  # rewords the errors of nodes
+PROGRAM += model("reading/opaque_cursor", "reading/position_resume")  # cursors name their cluster
 # Code that two commands need goes to common/ or follow/, unless one is built on the other.
 COMMAND = PROGRAM + OS + ["client-cli/common/"]
 COPYING_COMMAND = COMMAND + model("removal/ttl")  # a copy gets the time to live that is left
@@ -250,7 +251,7 @@ TABLE = {
     + model("events/event_id")  # --until stops before the next id
     + ["client-cli/archive/"]
     + model("reading/attribute_match", "removal/ttl")  # replay
-    + model("reading/resume_cursor")  # a cursor file keeps its two parts apart
+    + model("reading/resume_cursor", "cluster/uuid")  # the side files of an old cursor file
     + model("numbered/numbered", "events/version_vector"),  # the cursor of a barrier
     "client-cli/import": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/archive/archive.h"]

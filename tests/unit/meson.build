@@ -55,6 +55,7 @@ unit_tests += {
       'reading/filter',
       'reading/glob',
       'reading/namespace_row',
+      'reading/position_resume',
       'reading/resume_cursor',
       'removal/removal',
       'subscriptions/follower',

@@ -1,5 +1,5 @@
-// The text of a cursor together with the removals that its reader has accounted for, as libweir and
-// the command line have it: "@1042.1,998.2", and then '~' and those bytes in base64url.
+// The text of a cursor together with the removals that its reader has accounted for, as libweir has
+// it: "@1042.1,998.2", and then '~' and those bytes in base64url.
 #pragma once
 
 #include "proto/model/events/version_vector.h"
@@ -21,10 +21,8 @@ int resume_cursor_parse(struct bytes text, struct version_vector *cursor, struct
 int resume_cursor_cut(struct bytes text, struct bytes seals, struct buffer *out,
                       bool *was_covered_out) MUST_CHECK;
 
-// Why the cursor of a former cluster is refused.
+// Why the cursor of another cluster is refused.
+#define RESUME_CURSOR_FOREIGN "the cursor is of another cluster, and means nothing in this one"
 #define RESUME_CURSOR_UNCOVERED                                                                    \
     "the cursor is of another cluster, and ahead of the backup from which this one was restored: " \
     "its reader may have seen events that are lost"
-#define RESUME_CURSOR_NO_SEALS                                                                     \
-    "the cursor is of another cluster, from which this one was restored, but the node does not "   \
-    "tell how far: check the token"

@@ -1,8 +1,9 @@
 #include "server/frontend/http/cursor.h"
 
-#include "proto/model/cluster/uuid.h"
-#include "proto/model/reading/resume_cursor.h"
-#include "proto/model/removal/accounted.h"
+#include <stdlib.h>
+#include <string.h>
+
+#include "proto/model/reading/position_resume.h"
 #include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/session/readiness.h"
@@ -50,46 +51,17 @@ void http_notice_write(uint32_t mark, const struct gone_notice *notice, struct j
 struct given_cursor {
     const char *parameter;
     struct bytes text;
-    enum http_former_cursors accepted;
     struct version_vector vector;
     struct buffer *accounted; // NULL: it is not a reader's position
     struct reason reason;
 };
 
-// Parses it as the cursor of a former cluster, and gives that cluster's seals. The outcomes are
-// those of cursor_parse, and ERR_BUSY if the node cannot tell yet.
-static int parse_former(const struct http *http, struct given_cursor *cursor,
-                        struct version_vector *seals_out)
-{
-    if (!readiness_has_caught_up(http->config.service)) {
-        return ERR_BUSY;
-    }
-    struct reply node;
-    service_describe(http->config.service, &node);
-    struct bytes formers = node.hello.formers;
-    struct bytes seals = node.hello.seals;
-    for (size_t at = 0; at < formers.length; at += sizeof(struct uuid)) {
-        version_vector_clear(seals_out);
-        int err = seals.length > 0 ? version_vector_decode(&seals, seals_out) : ERR_BUSY;
-        if (err != 0) {
-            return err;
-        }
-        uint32_t mark = cursor_mark_of(bytes_of(formers.data + at, sizeof(struct uuid)));
-        err = cursor_parse(mark, cursor->text, &cursor->vector, cursor->accounted, &cursor->reason);
-        if (err != ERR_FOREIGN) {
-            return err;
-        }
-    }
-    return ERR_FOREIGN;
-}
-
 // Answers with the cursor, which is already cut, if it is a reader's position. Any other cursor
 // would skip events as a start.
-static int refuse_former(struct http *http, const struct given_cursor *cursor, bool was_covered)
+static int refuse_former(struct http *http, const struct given_cursor *cursor, const char *cause)
 {
     if (cursor->accounted == NULL) {
-        return http_answer_problem(http, &HTTP_OTHER_CLUSTER, "%s: " RESUME_CURSOR_UNCOVERED,
-                                   cursor->parameter);
+        return http_answer_problem(http, &HTTP_OTHER_CLUSTER, "%s: %s", cursor->parameter, cause);
     }
     struct bytes accounted = buffer_bytes(cursor->accounted);
     struct buffer member = {0};
@@ -101,43 +73,56 @@ static int refuse_former(struct http *http, const struct given_cursor *cursor, b
     }
     struct http_problem problem = HTTP_OTHER_CLUSTER;
     problem.members = (const char *)member.data;
-    int outcome = http_answer_problem(
-        http, &problem, "%s: %s. To go on, use this answer's `restored_cursor`", cursor->parameter,
-        was_covered ? "the cursor is of another cluster, from which this one was restored"
-                    : RESUME_CURSOR_UNCOVERED);
+    int outcome =
+        http_answer_problem(http, &problem, "%s: %s. To go on, use this answer's `restored_cursor`",
+                            cursor->parameter, cause);
     buffer_deinit(&member);
     return outcome;
 }
 
-static int cut_former(struct http *http, struct given_cursor *cursor,
-                      const struct version_vector *seals)
+// Cuts the cursor if this cluster was restored from the cursor's. The outcomes are those of
+// cursor_parse, and ERR_BUSY if the node cannot tell yet.
+static int resume_former(const struct http *http, struct given_cursor *cursor,
+                         struct resumption *found)
 {
-    bool was_covered = version_vector_includes(seals, &cursor->vector);
-    version_vector_cut(&cursor->vector, seals);
-    int err = cursor->accounted ? accounted_cut(cursor->accounted, seals) : 0;
+    bool has_caught_up = readiness_has_caught_up(http->config.service);
+    struct reply node;
+    service_describe(http->config.service, &node);
+    struct lineage_texts texts = {0};
+    struct lineage lineage =
+        lineage_decode(node.hello.cluster, node.hello.formers, node.hello.seals, &texts);
+    lineage.is_incomplete = !has_caught_up || (node.hello.tells_seals && !lineage.seals[0]);
+    struct buffer next = {0};
+    char *text = strndup((const char *)cursor->text.data, cursor->text.length);
+    int err =
+        text ? position_resume(&lineage, (struct saved_position){text}, &next, found) : ERR_MEMORY;
     if (err != 0) {
-        return reason_set(&cursor->reason, err,
-                          "the cursor is changed: use it as the node gave it");
+        reason_set(&cursor->reason, err, "the cursor is changed: use it as the node gave it");
+    } else if (next.length > 0) {
+        err = cursor_parse(0, buffer_bytes(&next), &cursor->vector, cursor->accounted, NULL);
+    } else {
+        err = found->verdict == RESUME_FOREIGN ? ERR_FOREIGN : ERR_BUSY;
     }
-    bool is_accepted = cursor->accepted == HTTP_FORMER_ALL ||
-                       (cursor->accepted == HTTP_FORMER_COVERED && was_covered);
-    return is_accepted ? 0 : refuse_former(http, cursor, was_covered);
+    free(text);
+    buffer_deinit(&next);
+    buffer_deinit(&texts.seals);
+    return err;
 }
 
 int http_cursor_read(struct http *http, const char *parameter, struct bytes text,
                      enum http_former_cursors accepted, struct buffer *encoded,
                      struct buffer *accounted)
 {
-    struct given_cursor cursor = {
-        .parameter = parameter, .text = text, .accepted = accepted, .accounted = accounted};
+    struct given_cursor cursor = {.parameter = parameter, .text = text, .accounted = accounted};
     int err = cursor_parse(http_cursor_mark(http), text, &cursor.vector, accounted, &cursor.reason);
     if (err == ERR_FOREIGN) {
-        struct version_vector seals = {0};
-        err = parse_former(http, &cursor, &seals);
-        if (err == 0) {
-            err = cut_former(http, &cursor, &seals);
+        struct resumption found = {0};
+        err = resume_former(http, &cursor, &found);
+        bool is_accepted = accepted == HTTP_FORMER_ALL ||
+                           (accepted == HTTP_FORMER_COVERED && found.verdict == RESUME_RESTORED);
+        if (err == 0 && !is_accepted) {
+            err = refuse_former(http, &cursor, found.cause);
         }
-        version_vector_deinit(&seals);
     }
     if (err == ERR_BUSY) {
         http_answer_error(http, WIRE_BUSY,

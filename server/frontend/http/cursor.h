@@ -1,9 +1,9 @@
-// Cursors in HTTP requests and answers. proto/text/opaque_cursor.h describes their text.
+// Cursors in HTTP requests and answers. proto/model/reading/opaque_cursor.h describes their text.
 #pragma once
 
 #include "proto/model/events/version_vector.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/text/json_writer.h"
-#include "proto/text/opaque_cursor.h"
 #include "server/frontend/http/http.h"
 
 uint32_t http_cursor_mark(const struct http *http);

@@ -9,6 +9,7 @@ import stat
 import struct
 
 from harness.cluster import Cluster
+from harness.cursors import bare
 from harness.data_files import copy_data, revert
 from harness.http_requests import ask
 from harness.weir_test import (
@@ -334,7 +335,7 @@ def a_node_that_is_no_member_yet_sends_clients_elsewhere(folder):
 
         def has_tokens():  # its port begins to refuse clients at any moment
             [status] = over(OwnSocket(newcomer).path, "status", "--output", "json").json_lines()
-            return status["cursor"] == cluster[1].cursor()
+            return bare(status["cursor"]) == bare(cluster[1].cursor())
 
         wait_until(has_tokens, "the tokens arrive")
         expect_equal(refusal(newcomer, token), BUSY, "error to a valid token")

@@ -10,6 +10,7 @@ import threading
 
 from harness.archives import LIMIT, check_chain, data_of, keys, parse
 from harness.cluster import Cluster, secret_env
+from harness.cursors import bare
 from harness.s3_server import S3Server
 from harness.weir_test import CLI, ENVIRONMENT, REDUCED, Server, Skip, expect, expect_equal, main
 from harness.weir_test import run_weir, slow_test, test, test_seed, wait_until
@@ -177,7 +178,7 @@ def a_put_that_fails_with_status_200_does_not_move_the_bookmark(folder):
         s3.inject((200, b"<Error><Code>InternalError</Code></Error>"), "PUT", FILE)
         server.weir(*export, env=s3.env(AWS_MAX_ATTEMPTS="1"), status=3)
         shown = server.weir("subscriptions", "show", "export.clicks", "--output", "json")
-        expect_equal(shown.json_lines()[0]["cursor"], "@", "the bookmark")
+        expect_equal(bare(shown.json_lines()[0]["cursor"]), "@", "the bookmark")
         server.weir(*export, env=s3.env())
         expect_equal(data_of(events_in(s3)), ["1"])
 

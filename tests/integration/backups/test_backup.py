@@ -8,6 +8,7 @@ import re
 
 from harness.backups import Relay
 from harness.cluster import Cluster, damage_tables
+from harness.cursors import bare
 from harness.data_files import copy_data
 from harness.load import Producer
 from harness.small_disk import small_disk
@@ -204,7 +205,7 @@ def what_a_damaged_node_still_has_is_saved(folder):
     expect(0 < events < server.status()["events"], "events in the backup", events)
     # The damage is in the middle of a produce.
     wait_until(lambda: is_whole_or_gives_up(server, path), "a whole backup", 60)
-    last = server.status()["cursor"].strip("@").split(".")[0]
+    last = bare(server.status()["cursor"]).strip("@").split(".")[0]
     with open(os.path.join(path, "backup"), encoding="utf-8") as file:
         expect(f"held 1 {last} " in file.read(), "what follows is missing", last)
 

@@ -15,6 +15,7 @@ from harness.backups import (
     restored_events, run_restore, time_text, verified,
 )  # fmt: skip
 from harness.cluster import Cluster, secret_env
+from harness.cursors import bare
 from harness.pages import Section
 from harness.s3_server import ACCESS_KEY, SECRET_KEY, S3Server, store_env
 from harness.weir_test import (
@@ -329,7 +330,7 @@ def every_point_is_a_state_of_a_node_despite_kills_rivals_and_changes_of_node(fo
             return follow(order[0], URL, "-H", hosts, "--every", "200ms", env=env)
 
         def has_everything():
-            ends = re.findall(r"(\d+)\.(\d+)", cluster.running()[0].cursor())
+            ends = re.findall(r"(\d+)\.(\d+)", bare(cluster.running()[0].cursor()))
             last = s3.objects[s3.names("weir/0")[-1]]
             return all(f"held {actor} {counter} ".encode() in last for counter, actor in ends)
 

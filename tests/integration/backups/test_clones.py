@@ -7,6 +7,7 @@ import shutil
 from harness.archives import LIMIT, data_of, events_of, keys, lines_of, wait_archived
 from harness.backups import add_point, follow, generations, points, restored_events
 from harness.cluster import Cluster
+from harness.cursors import bare
 from harness.data_files import copy_data
 from harness.http_requests import ask
 from harness.s3_server import S3Server
@@ -37,7 +38,7 @@ def says(result: Result, *texts: str) -> None:
 
 def bookmark(node: Server) -> str | None:
     shown = node.weir("subscriptions", "show", "export.sales", "--output", "json", status=None)
-    return shown.json_lines()[0]["cursor"] if shown.status == 0 else None
+    return bare(shown.json_lines()[0]["cursor"]) if shown.status == 0 else None
 
 
 def numbers(path: str) -> list[int]:

@@ -13,6 +13,7 @@ import uuid
 
 from harness import wire
 from harness.cluster import Cluster, Member, damage_tables, produce_is_refused, wait_for_one_cluster
+from harness.cursors import bare
 from harness.data_files import copy_data, revert
 from harness.weir_test import (
     SERVER, Process, event_key, expect, expect_equal, main, run_weir, test, wait_until,
@@ -115,7 +116,7 @@ def a_cursor_beyond_the_backup_misses_nothing_of_the_restored_cluster(folder):
     old.produce("/a", "saved")
     new = restore(folder, old, "new")
     old.produce("/a", "lost")
-    cursor = old.cursor()
+    cursor = bare(old.cursor())
     old.stop()
     new.start_with()
     wait_until(new.may_produce, "the restored node accepts events")

@@ -8,6 +8,7 @@ from pathlib import Path
 from harness import link_tools
 from harness import wire
 from harness.cluster import Member, wait_for_one_cluster
+from harness.cursors import bare
 from harness.http_requests import ask
 from harness.link_tools import FAILURE, GONE, SALES, USAGE, start
 from harness.package_client import Client, remove, scenario, texts
@@ -88,7 +89,12 @@ def a_cursor_file_goes_on_if_it_is_covered_or_the_loss_is_accepted(folder: str) 
     expect_equal(case.ahead_file.read_text(), before, "the refused file")
     expect_equal([e["data"] for e in new.events("--from", refusal.stderr.split()[-1])], ["new"])
     consume(new, case.ahead_file, "--on-restore", "yes", status=USAGE)
-    new.weir("consume", "--from", before.strip(), *CONTINUE, status=USAGE)
+    new.weir("consume", "--from", bare(before.strip()), *CONTINUE, status=USAGE)
+    given = ("-n", "/a", "--from", before.strip())
+    expect(LOSS in new.weir("consume", *given, status=FAILURE).stderr, "another refusal")
+    expect_equal([e["data"] for e in new.events(*given, *CONTINUE)], ["new"])
+    advice = new.weir("subscriptions", "create", "s", *given, status=FAILURE).stderr
+    expect_equal(advice.split()[-1], refusal.stderr.split()[-1], "the cursor to go on with")
     accepted = consume(new, case.ahead_file, "--quiet", *CONTINUE)
     expect(LOSS in accepted.stderr and accepted.lines == ["new"], "no warning or event", accepted)
     expect_equal(consume(new, case.ahead_file).lines, [])
@@ -99,7 +105,8 @@ def an_actor_that_the_backup_did_not_know_hides_no_new_event(folder: str) -> Non
     case = Disaster(folder)
     go_live(case.new)
     file = case.covered_file
-    file.write_text(f"{file.read_text().strip()},{2**62}.{case.new.status()['node']['actor']}\n")
+    file.write_text(f"{bare(case.covered)},{2**62}.{case.new.status()['node']['actor']}\n")
+    Path(f"{file}.cluster").write_text(case.old.status()["cluster"]["uuid"] + "\n")
     expect(LOSS in consume(case.new, file, status=FAILURE).stderr, "another refusal")
     expect_equal(consume(case.new, file, *CONTINUE).lines, ["saved", "new"])
 
@@ -216,30 +223,21 @@ def a_new_member_accepts_each_kind_of_cursor_after_two_restores(folder: str) -> 
 
 
 @test
-def only_new_removals_are_reported_also_after_an_interrupted_move(folder: str) -> None:
+def only_new_removals_are_reported(folder: str) -> None:
     old, file = start(folder, "old"), Path(folder, "cursor")
     ids = old.produce("/a", "1", "2", "3", "4")
     remove(old, ids[2])
     strict = ("--on-gone", "fail")
     consume(old, file, "--limit", "1", *strict)
     cursor = get(old, "limit=1")["cursor"]
-    files = [Path(f"{file}{suffix}") for suffix in (".resume", "", ".cluster")]
-    before = [path.read_text() for path in files]
+    before = file.read_text()
     new = restore(folder, old, "new")
     go_live(new)
     expect_equal(read(new, f"from={cursor}"), ["2", "4", "new"])
     expect_equal(consume(new, file, "--until", ids[0], *strict).lines, [])
-    after = [path.read_text() for path in files]
-
-    def interrupt_after(count: int) -> None:
-        for path, text in zip(files, after[:count] + before[count:]):
-            path.write_text(text)
-
-    for count in range(4):
-        interrupt_after(count)
-        expect_equal(consume(new, file, *strict).lines, ["2", "4", "new"])
+    expect_equal(consume(new, file, *strict).lines, ["2", "4", "new"])
     remove(new, ids[3])
-    interrupt_after(0)
+    file.write_text(before)
     consume(new, file, *strict, status=GONE)
     get(new, f"from={cursor}", 410)
 
@@ -313,7 +311,7 @@ def a_worker_goes_on_from_a_position_beyond_the_seals(folder: str) -> None:
     case = Disaster(folder)
     go_live(case.new)
     case.new.weir("subscriptions", "create", "jobs", "-n", "/a")
-    case.new.weir("subscriptions", "reset", "jobs", "--from", case.old.cursor(), "--yes")
+    case.new.weir("subscriptions", "reset", "jobs", "--from", bare(case.old.cursor()), "--yes")
     last = restore(folder, case.new, "last")
     go_live(last)
     work = ("consume", "--subscription", "jobs", "-n", "/a", "--stop-when-empty", "--output", "raw")
@@ -326,7 +324,7 @@ def a_start_may_name_an_actor_that_only_the_former_cluster_had(folder: str) -> N
     old.produce("/a", "saved")
     new = restore(folder, old, "new")
     link_tools.produce_numbered(old, "/numbered", "-d", "lost")
-    cursor, last_id = old.cursor(), old.events("-n", "/numbered")[-1]["id"]
+    cursor, last_id = bare(old.cursor()), old.events("-n", "/numbered")[-1]["id"]
     go_live(new)
     new.weir("subscriptions", "create", "jobs", "-n", "/a", "--from", cursor)
     new.weir("subscriptions", "create", "by-id", "-n", "/a", "--start-after", last_id)
@@ -341,10 +339,39 @@ def a_start_may_name_an_actor_that_only_the_former_cluster_had(folder: str) -> N
 
 
 @test
+def a_replay_starts_at_the_cursor_of_an_ancestor_that_never_owned_the_archive(folder: str) -> None:
+    case = Disaster(folder)
+    go_live(case.new)
+    case.new.weir("export", f"{folder}/archive/")
+    replay = ("--archive", f"{folder}/archive/")
+    expect_equal(consume(case.new, case.covered_file, *replay).lines, ["saved", "new"])
+    refusal = consume(case.new, case.ahead_file, *replay, status=FAILURE)
+    expect(LOSS in refusal.stderr, "another refusal", refusal)
+    expect_equal(consume(case.new, case.ahead_file, *replay, *CONTINUE).lines, ["new"])
+
+
+@test
+def a_link_judges_its_start_only_when_it_needs_it(folder: str) -> None:
+    case, hub = Disaster(folder), start(folder, "hub")
+    options = ("--send", "/a", "--from")
+    process = link_tools.link(case.old, hub, *options, case.ahead)
+    case.old.produce("/a", "copied")
+    link_tools.wait_for(hub, "/a", ["copied"])
+    link_tools.end(process)
+    go_live(case.new)
+    link_tools.link(case.new, hub, *options, case.ahead)
+    link_tools.wait_for(hub, "/a", ["copied", "new"])
+
+    other = start(folder, "other")
+    reset = link_tools.arguments("reset", other, *options, case.ahead, "--yes")
+    expect(LOSS in case.new.weir(*reset, status=FAILURE).stderr, "another refusal")
+
+
+@test
 def a_link_cuts_its_position_and_warns(folder: str) -> None:
     site, hub = start(folder, "site"), start(folder, "hub")
     site.produce("/sales/a", "saved")
-    new, seal = restore(folder, site, "new"), site.cursor()
+    new, seal = restore(folder, site, "new"), bare(site.cursor())
     site.produce("/sales/a", "lost")
     process = link_tools.link(site, hub, *SALES)
     link_tools.wait_for(hub, "/shop/**", ["saved", "lost"])

@@ -13,6 +13,7 @@ from harness.archives import LIMIT, all_lines, data_of, events_of, keys, lines_o
 from harness.backups import add_point, administrator, follow, generations, restored_events
 from harness.backups import run_restore
 from harness.cluster import Member, wait_for_one_cluster
+from harness.cursors import bare
 from harness.s3_server import Request, S3Server
 from harness.weir_test import Result, Server, expect, expect_equal, main, run_weir, slow_test, test
 from harness.weir_test import wait_until
@@ -191,7 +192,7 @@ def any_run_finishes_an_interrupted_takeover(folder: str) -> None:
         s3.heal()
         expect_equal(s3.names("b/stopped"), [])
         old.weir("backup", backup, env=env, status=FAILED)
-        says(run_restore(backup, f"{folder}/again", env=env), "generation 2", "--from @")
+        says(run_restore(backup, f"{folder}/again", env=env), "generation 2", "--from c")
         delete = ("backup", backup, "--delete-generation", "2", "--yes")
         says(run_weir(*delete, env=env, status=FAILED), "no newer generation is complete")
         for _ in range(2):
@@ -280,7 +281,8 @@ def an_archive_that_is_behind_gets_each_event_once(folder: str) -> None:
         new.weir("export", archive, *SALES, *options)
     expect_equal(data_of(events_of(archive)), list("abcd"))
     shown = new.weir("subscriptions", "show", "export.s", "--output", "json").json_lines()[0]
-    expect_equal(shown["cursor"], all_lines(archive)[-1]["cursor"].split("~")[0], "the bookmark")
+    last = all_lines(archive)[-1]["cursor"]
+    expect_equal(bare(shown["cursor"]), last.split("~")[0], "the bookmark")
     new.produce("/s/1", "e")
     new.weir("retention", "set", "/s/**", "--done-by", "export.s", "--yes")
     wait_until(lambda: data_of(new.events()) == ["e"], "the removal of archived events", LIMIT)

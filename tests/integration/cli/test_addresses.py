@@ -54,7 +54,7 @@ def consume_goes_on_with_its_cursor(folder):
         cluster[1].kill()
         expect_equal(producer.wait(), 0, "the producer")
         consumer.stderr.wait_line("connecting again")
-        consumer.stderr.wait_line("connected again, continuing after @")
+        consumer.stderr.wait_line("connected again, continuing after c")
         consumer.stdout.wait_count(len(wanted))
         cluster[2].kill()
         wanted += lines_of(2000, 10)

@@ -9,6 +9,7 @@ import socket
 import subprocess
 
 from harness.cluster import Cluster
+from harness.cursors import bare
 from harness.weir_test import CLI, Server, expect, expect_equal, free_port, main, run_weir, test
 
 OK, FAILED, USAGE, NO_CONNECTION, NOT_FOUND, TIMED_OUT = 0, 1, 2, 3, 5, 7
@@ -182,7 +183,7 @@ def status_has_the_keys_that_scripts_rely_on(folder):
         expect(key in status, f"{key} is missing", status)
     expect_equal(sorted(status["cluster"]), ["name", "uuid"], "keys of cluster")
     expect_equal(status["node"]["actor"], 1, "actor")
-    expect_equal(status["cursor"], "@3.1", "cursor")
+    expect_equal(bare(status["cursor"]), "@3.1", "cursor")
     expect_equal(status["events"], 3, "events")
     expect_equal(status["alarms"], [], "alarms")
     expect_equal(server.status()["node"]["uuid"], status["node"]["uuid"], "the node's uuid")

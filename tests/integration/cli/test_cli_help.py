@@ -195,7 +195,9 @@ def a_cursor_from_http_works_only_in_its_cluster(folder: str) -> None:
         expect("another cluster" in other.weir(*words, status=1).stderr, line)
     expect("cut off" in server.weir("consume", "-s", cursor[:-1] + "_", status=USAGE).stderr, "cut")
     link = ("link", "run", "l", "--remote", f"127.0.0.1:{server.port}", "--from", cursor)
-    expect("another cluster" in other.weir(*link, "--send", "/a", status=1).stderr, "the source")
+    wrong_source = other.weir_start(*link, "--send", "/a")
+    wrong_source.stderr.wait_line("another cluster")
+    wrong_source.close()
     other.weir_start(*link, "--receive", "/a")
     expect_equal(other.weir("consume", "-n", "/a", "-t", "-l", "1", "-o", "raw").stdout, "new\n")
 

@@ -83,9 +83,12 @@ def a_cursor_that_cannot_be_written_is_said_once(folder):
     server = Server(folder)
     server.produce("/a", "x")
     path = os.path.join(folder, "cursor")
-    os.mkdir(path + ".cluster")
-    ended = server.weir("consume", "--cursor-file", path, status=FAILED)
-    expect_equal(ended.stderr.count("cannot write"), 1, "how often it is said")
+    tail = server.weir_start("consume", "--tail", "--from", "end", "--cursor-file", path)
+    wait_until(lambda: os.path.exists(path), "the cursor file")
+    os.mkdir(path + ".tmp")
+    server.produce("/a", "y")
+    expect_equal(tail.wait(), FAILED, "exit status")
+    expect_equal(tail.stderr.text().count("cannot write"), 1, "how often it is said")
     server.stop()
 
 

@@ -19,6 +19,7 @@ import shutil
 import time
 
 from harness.cluster import Cluster, secret_env
+from harness.cursors import bare
 from harness.faults import Faults
 from followers import ID, Follower, Sightings
 from harness.load import Producer
@@ -177,7 +178,7 @@ class Torturer:
 
     @staticmethod
     def vector(node):
-        entries = node.cursor().lstrip("@").split(",")
+        entries = bare(node.cursor()).lstrip("@").split(",")
         pairs = [entry.split(".") for entry in entries if entry]
         return {int(actor): int(counter) for counter, actor in pairs}
 

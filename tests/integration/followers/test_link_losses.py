@@ -6,6 +6,7 @@ import os
 import shutil
 
 from harness.cluster import Cluster, Member
+from harness.cursors import bare
 from harness.http_requests import ask
 from harness.link_tools import (
     FAILURE,
@@ -40,6 +41,10 @@ def expect_words(text: str, *words: str) -> None:
 
 def reset(site: Member, hub: Member, *options: str, status: int = 0) -> str:
     return site.weir(*arguments("reset", hub, *options), status=status).stderr
+
+
+def has_moved(source: Member) -> bool:
+    return bare((bookmark(source) or {}).get("cursor", "@")) != "@"
 
 
 def is_bookmark_past(source: Member, namespace: str) -> bool:
@@ -119,7 +124,7 @@ def a_reset_says_what_it_skips_and_a_refusal_changes_no_direction(folder: str) -
     site, hub = start(folder, "site"), start(folder, "hub")
     hub.produce("/news", "old")
     process = link(site, hub, *SALES, *PRICES)
-    wait_until(lambda: "@" != (bookmark(hub) or {}).get("cursor", "@"), "the bookmark", SECONDS)
+    wait_until(lambda: has_moved(hub), "the bookmark", SECONDS)
     wait_until(lambda: bookmark(site), "the other bookmark", SECONDS)
     end(process)
     both = (*WIDER, *PRICES, "--receive", "/news")
@@ -305,7 +310,7 @@ def a_clone_that_is_behind_the_position_waits_for_a_reset(folder: str) -> None:
     for node, sale in ((behind, "first"), (ahead, "second")):  # this order skips nothing
         node.produce("/sales/a", sale)
         copy_all(node, hub, *SALES)
-    before = bookmark(behind)["cursor"]
+    before = bare(bookmark(behind)["cursor"])
     behind.produce("/sales/a", "third")
     expect_wait(link(behind, hub, *SALES), f"It stood at {before}")
     expect_words(reset(behind, hub, *SALES, status=FAILURE), "disk image")

@@ -5,6 +5,7 @@ import os
 import pathlib
 
 from harness.cluster import Cluster, Member, wait_for_one_cluster
+from harness.cursors import bare
 from harness.http_requests import ask
 from harness.link_tools import (
     SALES,
@@ -66,7 +67,7 @@ def a_start_that_the_source_passes_later_waits_for_a_reset(folder: str) -> None:
         reset_to(site[1], hub, ahead, *SALES)
         site[2].produce("/sales/a", "after the reset")
         wait_for(hub, "/shop/**", ["after the reset"])
-        expect(bookmark(site[1])["cursor"] != "@", "the link has undone the reset")
+        expect(bare(bookmark(site[1])["cursor"]) != "@", "the link has undone the reset")
 
 
 @test

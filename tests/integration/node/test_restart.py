@@ -123,7 +123,7 @@ def a_cursor_file_of_a_finished_consumer_repeats_nothing(folder):
     server.produce("/a/b", "three")
     expect_equal(numbers(server.weir(*options).lines), ["three"], "the third run")
     with open(cursor_file, encoding="utf-8") as file:
-        expect(file.read().startswith("@"), "the file holds no cursor")
+        expect_equal(file.read(), server.status()["cursor"] + "\n", "the file")
 
 
 @test
@@ -141,29 +141,23 @@ def ctrl_c_writes_the_cursor_and_exits_130(folder):
 
 
 @test
-def a_cursor_file_is_refused_in_another_cluster(folder):
+def a_cursor_file_is_refused_in_another_cluster_also_if_it_was_copied_alone(folder):
     server = Server(folder)
-    path = os.path.join(folder, "cursor")
-    words = ("consume", "--output", "raw", "--cursor-file", path)
+    first, path = os.path.join(folder, "first"), os.path.join(folder, "cursor")
+    words = ("consume", "--output", "raw", "--cursor-file")
     server.produce("/a", *"abcde")
-    expect_equal(server.weir(*words).lines, list("abcde"), "at first")
-    old = server.status()["cluster"]["uuid"]
-    server.weir("consume", "--after", open(path, encoding="utf-8").read().strip())
+    expect_equal(server.weir(*words, first).lines, list("abcde"), "at first")
+    shutil.copy(first, path)
     server.stop()
     shutil.rmtree(server.data)
     server.start()
-    server.produce("/a", *"xyz")
-    new = server.status()["cluster"]["uuid"]
-    refused = server.weir(*words, status=1)
-    for text in (old, new, path, "delete"):
+    server.produce("/a", *"tuvwxyz")
+    refused = server.weir(*words, path, status=1)
+    for text in ("another cluster", path, "delete"):
         expect(text in refused.stderr, f"'{text}' is missing", refused)
     expect_equal(refused.stdout, "", "stdout")
     os.remove(path)
-    expect_equal(server.weir(*words).lines, list("xyz"), "when it is removed")
-    os.remove(path + ".cluster")  # as a file of a version that did not know
-    server.produce("/a", "more")
-    expect_equal(server.weir(*words).lines, ["more"], "without a cluster")
-    expect_equal(open(path + ".cluster", encoding="utf-8").read(), new + "\n", "its cluster")
+    expect_equal(server.weir(*words, path).lines, list("tuvwxyz"), "when it is removed")
     server.stop()
 
 

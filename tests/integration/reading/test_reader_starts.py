@@ -6,6 +6,7 @@ from pathlib import Path
 
 from harness.cluster import Cluster, Node
 from harness.connectors import once, sqlite_rows
+from harness.cursors import bare
 from harness.http_requests import ask, post
 from harness.link_tools import start
 from harness.raw_http import open_tails
@@ -258,7 +259,8 @@ def a_start_that_the_cluster_has_not_reached_is_refused(folder: str) -> None:
     node.weir("subscriptions", "create", "mail", *MAIL)
     [own_id] = node.produce("/mail", "one")
     for where, words in (
-        (foreign, "that actor has only reached"),
+        (foreign, "another cluster"),
+        (bare(foreign), "that actor has only reached"),
         (foreign_id, "the highest counter in this cluster is"),
         ("@1.7", "actor 7"),
         ("1.7", "actor 7"),

@@ -2,14 +2,14 @@
 
 A session is a list of steps, {"run": LINE, ...}. LINE is given to sh; `weir` and `weir-server` in
 it are the programs of one version, and $WEIR_PORT is the port of a new node. In lines and answers,
-ID3 is the third id that was seen, CURSOR the last cursor and RESUME the last cursor of HTTP. A
+ID3 is the third id that was seen, CURSOR the command's last cursor and RESUME that of HTTP. A
 recorded step says how it ended (status) and what it said (stdout, stderr). Another version answers
 the same if
 
 - the exit status is the same,
 - each line of JSON has at least the keys that were recorded, with the same values; of what cannot
   repeat (VARYING) only the type counts,
-- other text is the same;
+- other text is the same, but the command may print the same position as an opaque cursor;
 - "text" asks for less: "types": of each value only the type counts; "lines": the recorded lines
   are among those that are printed; "any": something is printed;
 - what is said on stderr is for people: it must be there where an error was explained.
@@ -24,10 +24,12 @@ import os
 import re
 import subprocess
 
+from harness.cursors import bare
 from harness.weir_test import ENVIRONMENT, SLOWNESS, Server, expect, free_port
 
 CURSOR = r"@\d+\.\d+(?:[,+]\d+\.\d+)*"
 HTTP_CURSOR = r'(?:(?<="cursor":")|(?<="up_to":")|(?<=^id: ))c[\w.-]+'
+OPAQUE = r'(?:(?<="cursor":")|(?<="up_to":")|(?<=Cursor:        )|(?<=position     ))c[\w-]{12,}'
 KNOWN = [
     (re.compile(r"weir_[\w-]{40,}"), "TOKEN"),
     (re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(?:\.\d+)?Z"), "TIME"),
@@ -52,10 +54,12 @@ class Names:
             self.ids[id] = f"ID{len(self.ids) + 1}"
         return self.ids.get(id, "ADDED_ID")
 
-    def hide(self, text, ids_max):
+    def hide(self, text, ids_max, is_of_http):
         """The text without what differs each time. At most `ids_max` ids have a number."""
         for pattern, name in KNOWN:
             text = pattern.sub(name, text)
+        if not is_of_http:
+            text = re.sub(OPAQUE, lambda m: bare(m[0]), text)
         for cursor in re.findall(CURSOR, text):
             self.cursor = cursor
         text = re.sub(CURSOR, "CURSOR", text)
@@ -104,13 +108,13 @@ def play(steps, port, weir, server, folder):
             stdin=subprocess.DEVNULL, text=True, errors="replace", timeout=30 * SLOWNESS,
             check=False,
         )  # fmt: skip
-        ids_max = recorded_ids_max(step)
+        ids_max, is_of_http = recorded_ids_max(step), "curl" in step["run"]
         answers.append({
             "run": step["run"],
             **({"text": step["text"]} if "text" in step else {}),
             "status": ended.returncode,
-            "stdout": names.hide(ended.stdout, ids_max).splitlines(),
-            "stderr": names.hide(ended.stderr, ids_max).splitlines(),
+            "stdout": names.hide(ended.stdout, ids_max, is_of_http).splitlines(),
+            "stderr": names.hide(ended.stderr, ids_max, is_of_http).splitlines(),
         })  # fmt: skip
     return answers
 

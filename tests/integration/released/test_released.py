@@ -10,6 +10,7 @@ import os
 import shutil
 
 import session
+from harness.cursors import bare
 from harness.released import DATA, PREVIOUS, RECORDED, Programs, each_recording, extract
 from harness.weir_test import CLI, SERVER, Server, event_key, expect, expect_equal, main
 from harness.weir_test import slow_test, test
@@ -77,6 +78,7 @@ def a_subscription_goes_on_behind_what_was_done(folder, version):
     server, expected = open_data(folder, version, "clean")
     [before] = read_lines(os.path.join(folder, "clean.s1.json"))
     shown = server.weir("subscriptions", "show", "s1", "--output", "json").json_lines()[0]
+    shown["cursor"] = bare(shown["cursor"])
     what = ("generation", "patterns", "attributes", "order", "group_key", "attempts", "cursor")
     for key in (*what, "ack_wait_ms", "concurrency", "queue", "transient"):
         expect_equal(shown[key], before[key], key)

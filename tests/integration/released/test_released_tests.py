@@ -20,6 +20,8 @@ FILES = ("cli", "cli_subscriptions", "cluster_cli", "filters", "session", "subsc
 EDITS = (
     # Its scripted node announces no features, unlike a real node of that release.
     ("cluster_cli", '1, "weir test", 0, 1,', '1, "weir test", message[5], 1,'),
+    # It looks into a cursor, which the manual says to treat as opaque text.
+    ("cli", 'expect_equal(status["cursor"], "@3.1", "cursor")', 'expect(status["cursor"], "")'),
     # It gives each benchmark the options of the others.
     ("cli", '"100", "--connections", "2", "--in-flight", "100"),', '"100"),  # edited'),
     (

@@ -126,6 +126,7 @@ def the_cursor_file_and_the_export_are_continued(folder: str, version: str) -> N
             node.produce("/clicks/1", "new")
             events = node.events(*clicks)
             expect_equal(node.events(*clicks, *cursor_file), events[CLICKS_READ:], "unread clicks")
+            expect_equal([p.name for p in old.glob("clicks.cursor*")], ["clicks.cursor"], "files")
             node.weir("export", str(export), *clicks)
         lines = [json.loads(line) for line in export.read_bytes().splitlines()]
         expect_equal([line for line in lines if "id" in line], events, "exported clicks")

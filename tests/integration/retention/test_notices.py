@@ -134,7 +134,7 @@ def pages_from_the_beginning_are_told_only_of_later_removals(folder):
 def a_cursor_file_that_was_set_back_is_told(folder):
     server = Server(folder)
     reader = FileReader("/a/*", folder)
-    file, resume = pathlib.Path(reader.path), pathlib.Path(reader.path + ".resume")
+    file = pathlib.Path(reader.path)
     server.produce("/a/kept", "1")
     expect_equal(reader.read(server), ["1"])
     earlier = file.read_text()
@@ -145,7 +145,7 @@ def a_cursor_file_that_was_set_back_is_told(folder):
     remove(server, "/a/read")
     remove(server, "/a/unread")
     expect_equal(reader.read(server, 1, goes_on=True), [GONE, "4"])
-    expect(resume.exists(), "no FILE.resume", os.listdir(file.parent))
+    expect_equal(os.listdir(file.parent), [file.name], "the files")
     expect_equal(reader.read(server, 1), ["5"])
     server.weir("consume", "--from", file.read_text().strip())  # scripts read the file
     file.write_text(earlier)

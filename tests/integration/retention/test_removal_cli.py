@@ -4,6 +4,7 @@
 import os
 
 from harness.cluster import Cluster
+from harness.cursors import bare
 from harness.terminal import answer_on_terminal
 from harness.weir_test import Server, event_key, expect, expect_equal, main, test, wait_until
 
@@ -140,7 +141,7 @@ def durable_consumers_tell_of_gone_events(folder):
     show = ("subscriptions", "show", "exec-continue")
     gone = as_json(server, *show)[0]["gone"]
     expect_equal(gone["names"], "/a")
-    expect(int(gone["up_to"][1:].split(".")[0]) >= event_key(removed)[0], "the cursor", gone)
+    expect(int(bare(gone["up_to"])[1:].split(".")[0]) >= event_key(removed)[0], "the cursor", gone)
     expect("events of /a up to @" in server.weir(*show).stdout, "no notice")
     server.stop()
 

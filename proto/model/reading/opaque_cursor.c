@@ -1,4 +1,4 @@
-#include "proto/text/opaque_cursor.h"
+#include "proto/model/reading/opaque_cursor.h"
 
 #include <assert.h>
 #include <string.h>
@@ -7,6 +7,7 @@
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
 #include "proto/model/cluster/uuid.h"
+#include "proto/model/reading/resume_cursor.h"
 
 enum {
     HEAD_BYTES = 5,        // mark and check
@@ -172,7 +173,7 @@ int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
         buffer_clear(accounted);
     }
     if (text.length > 0 && *text.data == '@') {
-        return version_vector_parse(text, out, reason);
+        return resume_cursor_parse(text, out, accounted, reason);
     }
     if (text.length == 0 || *text.data != 'c') {
         return reason_set(reason, ERR_INVALID, "a cursor begins with 'c' or '@'");
@@ -184,7 +185,7 @@ int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
     if (err == ERR_INVALID) {
         reason_set(reason, err, "the cursor is cut off or changed: use it as the node gave it");
     } else if (err == ERR_FOREIGN) {
-        reason_set(reason, err, "the cursor is of another cluster, and means nothing in this one");
+        reason_set(reason, err, RESUME_CURSOR_FOREIGN);
     }
     return err;
 }
@@ -201,7 +202,7 @@ bool cursor_is_opaque(const char *text)
     return text[0] == 'c' && length >= TEXT_LENGTH_MIN && uuid_parse(text, &uuid) != 0;
 }
 
-uint32_t cursor_mark_in(struct bytes text)
+static uint32_t mark_in(struct bytes text)
 {
     assert(text.length > MARK_DIGITS);
     uint32_t mark = 0;
@@ -211,10 +212,51 @@ uint32_t cursor_mark_in(struct bytes text)
     return mark;
 }
 
-bool cursor_is_of_cluster(const char *text, const char *uuid_text)
+bool cursor_names_cluster(const char *name, const char *uuid_text)
 {
+    if (!cursor_is_opaque(name)) {
+        return strcmp(name, uuid_text) == 0;
+    }
     struct uuid uuid;
     return uuid_parse(uuid_text, &uuid) == 0 &&
-           cursor_mark_of(bytes_of(uuid.bytes, sizeof uuid.bytes)) ==
-               cursor_mark_in(bytes_of_text(text));
+           cursor_mark_of(bytes_of(uuid.bytes, sizeof uuid.bytes)) == mark_in(bytes_of_text(name));
+}
+
+// --- Converting --------------------------------------------------------------------------------
+
+// Without a cluster, the result is the text of libweir.
+static int convert(const char *text, const struct uuid *cluster, struct buffer *out,
+                   struct reason *reason)
+{
+    struct version_vector vector = {0};
+    struct buffer accounted = {0};
+    uint32_t mark = cursor_is_opaque(text) ? mark_in(bytes_of_text(text)) : 0;
+    int err = cursor_parse(mark, bytes_of_text(text), &vector, &accounted, reason);
+    buffer_clear(out);
+    if (err == 0) {
+        err = cluster ? cursor_format(cursor_mark_of(bytes_of(cluster, sizeof *cluster)), &vector,
+                                      buffer_bytes(&accounted), out)
+                      : resume_cursor_format(&vector, buffer_bytes(&accounted), out);
+    }
+    if (err == 0 && (err = buffer_reserve(out, 1)) == 0) {
+        out->data[out->length] = '\0';
+    }
+    buffer_deinit(&accounted);
+    version_vector_deinit(&vector);
+    if (err == ERR_MEMORY) {
+        return reason_set(reason, err, "%s", err_text(err));
+    }
+    return err != 0 ? ERR_INVALID : 0;
+}
+
+int cursor_to_opaque(const char *text, const char *uuid_text, struct buffer *out)
+{
+    struct uuid cluster;
+    bool is_known = uuid_parse(uuid_text, &cluster) == 0 && !uuid_is_zero(&cluster);
+    return convert(text, is_known ? &cluster : NULL, out, NULL);
+}
+
+int cursor_to_bare(const char *text, struct buffer *out, struct reason *reason)
+{
+    return convert(text, NULL, out, reason);
 }

@@ -1,4 +1,5 @@
-// The text of cursors for HTTP clients: opaque, short enough for a URL, and of one cluster.
+// The text of the cursors that HTTP and the command give out: opaque, short enough for a URL, and
+// of one cluster.
 //
 // "c" and base64url of: 3 bytes that say which cluster, 2 bytes that check the rest, and then
 // numbers of 7 bits a byte, the lowest first: the highest counter, how many actors there are, and
@@ -17,7 +18,7 @@ uint32_t cursor_mark_of(struct bytes cluster_uuid);
 int cursor_format(uint32_t mark, const struct version_vector *vector, struct bytes accounted,
                   struct buffer *out) MUST_CHECK;
 
-// Reads it, or "@1042.1,998.2" as the command line shows cursors. ERR_FOREIGN: it is of another
+// Reads it, or the text of libweir (resume_cursor.h). ERR_FOREIGN: it is of another
 // cluster; ERR_INVALID: it is cut or changed, or no cursor at all; both with a reason. ERR_MEMORY.
 // The accounted removals replace the contents of `accounted`, unless that is NULL.
 int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
@@ -26,8 +27,15 @@ int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
 // Whether the text looks like such a cursor. It may still be cut or changed.
 bool cursor_is_opaque(const char *text);
 
-// The mark in a text that looks like such a cursor.
-uint32_t cursor_mark_in(struct bytes text);
+// Whether `name` is this uuid, or an opaque cursor of the cluster with this uuid.
+bool cursor_names_cluster(const char *name, const char *uuid_text);
 
-// Whether such a text has the mark of the cluster with this uuid.
-bool cursor_is_of_cluster(const char *text, const char *uuid_text);
+// These two convert a cursor in either form. They replace the contents of `out`, which must not
+// hold `text`, and add a NUL that does not count. ERR_INVALID, ERR_MEMORY.
+
+// Makes the opaque text for the cluster with this uuid. If that is empty or zero, as at a node that
+// has not joined a cluster, it makes the text of libweir.
+int cursor_to_opaque(const char *text, const char *uuid_text, struct buffer *out) MUST_CHECK;
+
+// Makes the text of libweir, which names no cluster. A failure has a reason.
+int cursor_to_bare(const char *text, struct buffer *out, struct reason *reason) MUST_CHECK;
