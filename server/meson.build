@@ -388,6 +388,7 @@ frontend_sources = files(
   'frontend/http/sender_check.c',
   'frontend/http/settle.c',
   'frontend/http/stream.c',
+  'frontend/http/subscription_name.c',
   'frontend/http/subscriptions.c',
   'frontend/http/tag_header.c',
   'frontend/http/target.c',
