@@ -250,7 +250,8 @@ static uint64_t lowest_clock_ms(const struct world *world)
 
 static uint64_t soon_ms(const struct world *world)
 {
-    return lowest_clock_ms(world) + TIMER_DELAY_MS_MAX;
+    uint64_t now_ms = lowest_clock_ms(world);
+    return now_ms > 0 ? now_ms + TIMER_DELAY_MS_MAX : 0;
 }
 
 // Returns a timer that is due by `until_ms` and still waits, or UINT32_MAX.
