@@ -57,7 +57,6 @@ type Client struct {
 	tokens   *tokenCache
 	sharing  sharing
 	lanes    idleLanes
-	backoffs backoffs
 	timeout  time.Duration
 	log      *slog.Logger
 	warnings warnings
@@ -79,9 +78,8 @@ func New(config Config) (*Client, error) {
 		return nil, invalid("Config.MaxConnections must not be negative")
 	}
 	c := &Client{
-		backoffs: backoffs{byName: map[string]Delivery{}},
-		timeout:  cmp.Or(config.Timeout, 30*time.Second),
-		log:      cmp.Or(config.Logger, slog.Default()),
+		timeout: cmp.Or(config.Timeout, 30*time.Second),
+		log:     cmp.Or(config.Logger, slog.Default()),
 	}
 	c.tokens = &tokenCache{
 		fetch: config.Token, timeout: c.timeout, log: c.log, lock: make(chan struct{}, 1),

@@ -245,19 +245,3 @@ func TestRequestIsSentOnlyIfAByteWasWritten(t *testing.T) {
 		t.Errorf("a write to a closed connection has the error %v, or counts as sent", err)
 	}
 }
-
-func TestBackoff(t *testing.T) {
-	b := backoffs{byName: map[string]Delivery{}}
-	b.remember("capped", Delivery{RetryDelayMax: 3 * time.Second})
-	b.remember("none", Delivery{RetryDelay: NoDelay})
-	b.remember("none", Delivery{Attempts: 1})
-	for name, want := range map[string][]time.Duration{
-		"unknown": {1, 4, 300}, "capped": {1, 3, 3}, "none": {0, 0, 0},
-	} {
-		for i, attempt := range []int{1, 3, 1 << 30} {
-			if got, least := b.after(name, attempt), want[i]*time.Second; got < least || got > least*5/4 {
-				t.Errorf("%s waits for %v after attempt %d", name, got, attempt)
-			}
-		}
-	}
-}

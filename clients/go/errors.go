@@ -53,7 +53,7 @@ func invalid(detail string) error {
 
 // An APIError is a node's refusal. It wraps the matching Err variable, if there is one.
 type APIError struct {
-	Status int    // the HTTP status, or 0 in the middle of a read
+	Status int    // the HTTP status, or 0 if there is none, as in the middle of a read
 	Type   string // such as "version_conflict"; empty if the answer is not from weir
 	Detail string // a sentence for people
 

@@ -1,7 +1,6 @@
 package weir
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -9,72 +8,52 @@ import (
 	"time"
 )
 
-const (
-	maxReasonBytes = 200
-	timerIDDigits  = 25
-)
+const maxReasonBytes = 200
 
 // A Job is an event that a worker holds under a lease.
 type Job struct {
 	Event
 	Attempt int // from 1
 
-	worker   *worker
-	lease    string
-	paced    bool                    // the subscription has a retry delay
-	released atomic.Bool             // the lease needs neither extension nor return
-	overdue  atomic.Bool             // the time limit has passed
-	ctx      context.Context         // of the handler
-	cancel   context.CancelCauseFunc // called when the lease is lost
+	worker      *worker
+	lease       string
+	correlation *text                   // nil if the node is too old
+	released    atomic.Bool             // the lease needs neither extension nor return
+	overdue     atomic.Bool             // the time limit has passed
+	ctx         context.Context         // of the handler
+	cancel      context.CancelCauseFunc // called when the lease is lost
 }
 
 // Reply is [Job.ReplyIn] the job's namespace followed by "/reply", where callers look by default.
 func (j *Job) Reply(ctx context.Context, data []byte, options ...ProduceOption) (Produced, error) {
-	namespace := j.Namespace + "/reply"
-	if strings.HasSuffix(j.Namespace, "/reply") && j.Parent != "" &&
-		j.Attributes.Get("correlation") != "" {
-		return Produced{}, errReplyLoop
-	}
-	return j.ReplyIn(ctx, namespace, data, options...)
+	return j.ReplyIn(ctx, j.Namespace+"/reply", data, options...)
 }
-
-// producersID ignores an attribute "timer" that is not an ID, because that is the user's own.
-func (j *Job) producersID() string {
-	timer := j.Attributes.Get("timer")
-	if len(timer) == timerIDDigits && strings.Trim(timer, "0123456789") == "" {
-		return timer
-	}
-	return j.ID
-}
-
-var errReplyLoop = invalid("the subscription gets its own replies, so it would answer itself " +
-	"for ever: narrow its patterns, or reply elsewhere")
 
 // ReplyIn stores a child of the job. Its attribute "correlation" is that of the job, or else the ID
 // that the job's producer got. To report a failure to the caller, add the attribute "error".
 //
 // Only the first reply is stored, even if the job is delivered again. That needs a majority of the
 // nodes; with WithKey(""), one node is enough, and each reply is stored.
+//
+// If the job's own subscription would get the reply, the error is [ErrBadRequest].
 func (j *Job) ReplyIn(
 	ctx context.Context, namespace string, data []byte, options ...ProduceOption,
 ) (Produced, error) {
-	if namespace == j.Namespace {
-		return Produced{}, errReplyLoop
-	}
 	if j.overdue.Load() { // this reply would displace that of the next attempt
 		return Produced{}, ErrTimeLimit
 	}
-	correlation := cmp.Or(j.Attributes.Get("correlation"), j.producersID())
+	if j.correlation == nil {
+		detail := "the node that gave this job is too old for replies: upgrade weir on all nodes"
+		return Produced{}, &APIError{Type: "needs_upgrade", Detail: detail, Part: -1}
+	}
+	subscription := j.worker.config.Subscription
 	options = append([]ProduceOption{
 		WithParent(j.ID),
-		WithAttribute("correlation", correlation),
-		WithKey("reply-" + j.worker.config.Subscription + "-" + j.ID),
+		WithAttribute("correlation", string(*j.correlation)),
+		WithKey("reply-" + subscription + "-" + j.ID),
+		func(o *produceOptions) { o.subscription = subscription },
 	}, options...)
-	produced, err := j.worker.client.Produce(ctx, namespace, data, options...)
-	if err == nil {
-		j.worker.warnOfOwnReply(ctx, namespace, collect(options).attributes)
-	}
-	return produced, err
+	return j.worker.client.Produce(ctx, namespace, data, options...)
 }
 
 // RetryAfter wraps the error of a [Handler], so that the job comes again after this delay instead
@@ -112,14 +91,11 @@ func failureParams(failure error) params {
 	return params{"reason": strings.ToValidUTF8(reason[:min(len(reason), maxReasonBytes)], "?")}
 }
 
-func (j *Job) nackParams(failure error) params {
+func nackParams(failure error) params {
 	query := failureParams(failure)
 	var retry *retryError
 	if errors.As(failure, &retry) {
 		query["delay"] = formatDuration(retry.delay)
-	} else if !j.paced {
-		delay := j.worker.client.backoffs.after(j.worker.config.Subscription, j.Attempt)
-		query["delay"] = formatDuration(delay)
 	}
 	return query
 }

@@ -41,6 +41,8 @@ type produceOptions struct {
 	ttl         time.Duration
 	replicas    int
 	schedule    schedule
+
+	subscription string // of the job that the event answers
 }
 
 // WithKey sets an idempotency key: calls with the same key and namespace are stored once, whatever
@@ -97,7 +99,7 @@ func WithReplicas(count int) ProduceOption {
 // isPlain reports whether there are no options but attributes.
 func (o produceOptions) isPlain() bool {
 	return o.key == "" && o.parent == "" && o.expect == "" && o.ttl == 0 && o.replicas == 0 &&
-		o.schedule == schedule{} && !o.local
+		o.schedule == schedule{} && !o.local && o.subscription == ""
 }
 
 func collect(options []ProduceOption) produceOptions {
@@ -174,6 +176,8 @@ func (c *call) store(
 		"replicas":  o.replicas,
 		"delay":     o.schedule.delay,
 		"at":        o.schedule.at,
+
+		"subscription": o.subscription,
 	}
 	if o.replicas > 0 {
 		c.role, c.wait = held, replicasWait

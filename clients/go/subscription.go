@@ -19,9 +19,6 @@ const (
 
 // Delivery holds the settings of a subscription that can be changed later. A zero field means the
 // default in [Client.Subscribe], and no change in [Client.UpdateSubscription].
-//
-// If a subscription has no retry delay, each worker applies the delays that its own client has
-// given, or else the defaults. So [NoDelay] reaches only the workers of that client.
 type Delivery struct {
 	Attempts      int           // park a job after this many failures; 10 by default
 	AckWait       time.Duration // the duration of a lease; 30 seconds by default
@@ -129,7 +126,6 @@ func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error
 	}
 	switch {
 	case err == nil:
-		c.backoffs.remember(config.Name, config.Delivery)
 		return c.applyRate(ctx, config, cmp.Or(present.Rate, "none"))
 	case refusalOf(err).Type == "exists" && !config.Update:
 		return fmt.Errorf("%w; to change attempts, ack wait, concurrency or retry delays, "+
@@ -186,9 +182,6 @@ func (w wireDelivery) changesTo(wanted Delivery) Delivery {
 func (c *Client) putSubscription(
 	ctx context.Context, name string, definition params, d Delivery,
 ) (present wireDelivery, err error) {
-	if d.RetryDelay == 0 || d.RetryDelay == NoDelay {
-		d.RetryDelay, d.RetryDelayMax = 0, 0 // the nodes' default, which has no maximum
-	}
 	r := request{method: http.MethodPut, path: subscriptionPath(name), query: d.params()}
 	maps.Copy(r.query, definition)
 	err = c.newCall(c.timeout).do(ctx, r, &present)
@@ -228,11 +221,7 @@ func (c *Client) subscribeAndUpdate(
 // UpdateSubscription changes the settings that are not zero. The position, the leases and the
 // counts of attempts stay. After any error, it is safe to repeat.
 func (c *Client) UpdateSubscription(ctx context.Context, name string, change Delivery) error {
-	err := c.patchSubscription(ctx, name, change.params())
-	if err == nil {
-		c.backoffs.remember(name, change)
-	}
-	return err
+	return c.patchSubscription(ctx, name, change.params())
 }
 
 // PauseSubscription stops the deliveries. The workers stay connected, and finish their jobs.

@@ -5,11 +5,9 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
 	"slices"
-	"sync/atomic"
 	"time"
 )
 
@@ -75,19 +73,17 @@ type worker struct {
 	handle Handler
 	reach  *int // of the last answer, if the node is cut off
 	better search
-
-	filter atomic.Pointer[filter] // of the subscription; nil before the first reply
 }
 
 type wireJobs struct {
-	AckWaitMillis    int64 `json:"ack_wait_ms"`
-	RetryDelayMillis int64 `json:"retry_delay_ms"`
-	Gone             *wireRemoval
-	Reach            *int
-	Events           []struct {
+	AckWaitMillis int64 `json:"ack_wait_ms"`
+	Gone          *wireRemoval
+	Reach         *int
+	Events        []struct {
 		wireEvent
-		Attempt int
-		Lease   string
+		Attempt     int
+		Lease       string
+		Correlation *text
 	}
 }
 
@@ -138,7 +134,7 @@ func (w *worker) fetch(ctx context.Context, wait time.Duration) ([]*Job, time.Du
 	var jobs []*Job
 	for _, leased := range answer.Events {
 		job := &Job{Event: leased.event(), Attempt: leased.Attempt, worker: w, lease: leased.Lease}
-		job.paced = answer.RetryDelayMillis > 0
+		job.correlation = leased.Correlation
 		job.ctx, job.cancel = context.WithCancelCause(ctx)
 		jobs = append(jobs, job)
 	}
@@ -188,7 +184,7 @@ func (w *worker) run(ctx context.Context, job *Job) (err error) {
 			// The stop has interrupted the job, so it goes back with the rest of the batch.
 		default:
 			w.warn(ctx, "job failed", "id", job.ID, "attempt", job.Attempt, "error", failure)
-			err = w.settle(ctx, "nack", job.nackParams(failure), job)
+			err = w.settle(ctx, "nack", nackParams(failure), job)
 		}
 	}()
 	failure = w.handle(job.ctx, job)
@@ -248,22 +244,6 @@ func (w *worker) post(
 	call := w.client.newCall(timeout)
 	call.role, call.patient = urgent, true
 	return call.do(ctx, r, &struct{}{})
-}
-
-// warnOfOwnReply warns if the subscription selects a reply. It asks for the filter only once.
-func (w *worker) warnOfOwnReply(ctx context.Context, namespace string, attributes Attributes) {
-	name := w.config.Subscription
-	if w.filter.CompareAndSwap(nil, &filter{}) {
-		var described wireFilter
-		r := request{method: http.MethodGet, path: subscriptionPath(name)}
-		if w.client.newCall(w.client.timeout).do(ctx, r, &described) == nil {
-			w.filter.Store(described.filter())
-		}
-	}
-	if w.filter.Load().selects(namespace, attributes) {
-		w.client.warnOnce(ctx, fmt.Sprintf("the subscription %q matches its own replies, so the "+
-			"handler will run on them; narrow its patterns, or reply elsewhere", name))
-	}
 }
 
 func (w *worker) warn(ctx context.Context, message string, args ...any) {

@@ -260,8 +260,7 @@ defmodule Weir do
   `:rate` is that of `change_subscription/3`. If the subscription already has another rate, only
   `update: true` replaces it.
 
-  `:retry_delay` doubles with each attempt, up to `:retry_delay_max`. If the subscription has none,
-  this client's nacks carry the delay given here, or one second.
+  `:retry_delay`, one second by default, doubles with each attempt, up to `:retry_delay_max`.
   """
   @spec create_subscription(client(), String.t(), patterns(), [create_option()]) ::
           :ok | {:error, Error.t()}
@@ -347,7 +346,8 @@ defmodule Weir do
   Stores a reply to an event of the subscription. It does not acknowledge the event.
 
   Its attribute `"correlation"` is the event's, or else the id that the event's producer got, which
-  for a delayed event is that of its timer.
+  for a delayed event is that of its timer. If the subscription itself would get the reply, the
+  error is `:bad_request`.
 
   ## Options
 

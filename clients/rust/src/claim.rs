@@ -14,9 +14,6 @@ const REASON_BYTES_MAX: usize = 200;
 #[derive(Debug)]
 pub(crate) struct Claim {
     pub leases: Arc<Leases>,
-    pub attempt: u64,
-    /// The subscription has a retry delay.
-    pub is_paced: bool,
     pub time_limit: Duration,
     pub started: Instant,
     /// Whoever takes the lease settles the job.
@@ -41,7 +38,7 @@ impl Claim {
         let Some(lease) = self.lease.lock().unwrap().take() else { return };
         let reason = self.late_reason();
         tracing::warn!(subscription = self.leases.queue.name, reason, "a job has failed");
-        self.leases.abandon(self.nack_request(&reason), vec![lease]);
+        self.leases.abandon(self.failure("nack", &reason), vec![lease]);
         // The loop that would take the rest of the batch may hang.
         self.leases.return_unclaimed();
     }
@@ -53,15 +50,6 @@ impl Claim {
     fn late_reason(&self) -> String {
         let limit = humantime::format_duration(self.time_limit);
         format!("the job has exceeded its time limit of {limit}")
-    }
-
-    pub fn nack_request(&self, reason: &str) -> Request {
-        let queue = &self.leases.queue;
-        let mut request = self.failure("nack", reason);
-        if !self.is_paced {
-            request.set_duration("delay", queue.client.0.backoffs.after(&queue.name, self.attempt));
-        }
-        request
     }
 
     pub fn failure(&self, verb: &str, reason: &str) -> Request {

@@ -13,7 +13,6 @@ use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 use tokio_rustls::TlsConnector;
 
-use crate::backoff::Backoffs;
 use crate::http::Node;
 use crate::identity::Identity;
 use crate::sharing::Queue;
@@ -37,7 +36,6 @@ pub(crate) struct Cluster {
     pub timeout: Duration,
     pub sharing: Mutex<Queue>,
     pub lanes: Mutex<Vec<Lane>>,
-    pub backoffs: Backoffs,
     warned: Mutex<HashSet<String>>,
 }
 
@@ -181,7 +179,6 @@ impl ClientBuilder {
             timeout: self.timeout,
             sharing: Mutex::default(),
             lanes: Mutex::default(),
-            backoffs: Backoffs::default(),
             warned: Mutex::default(),
         })))
     }

@@ -126,6 +126,12 @@ impl Error {
         Self::new(ErrorKind::InvalidInput, detail)
     }
 
+    pub(crate) fn needs_upgrade(detail: &str) -> Self {
+        let mut error = Self::new(ErrorKind::Other, detail);
+        error.0.problem.r#type = "urn:weir:needs_upgrade".into();
+        error
+    }
+
     pub(crate) fn caused_by(mut self, source: impl Into<BoxError>) -> Self {
         self.0.source = Some(source.into());
         self

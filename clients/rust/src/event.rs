@@ -173,7 +173,7 @@ impl<'de> Deserialize<'de> for Values {
 
 /// Bytes, which are a JSON string if they are UTF-8, and otherwise `{"base64": ...}`.
 #[derive(Clone, PartialEq, Eq)]
-struct Binary(Vec<u8>);
+pub(crate) struct Binary(pub Vec<u8>);
 
 impl fmt::Debug for Binary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

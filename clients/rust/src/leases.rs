@@ -9,13 +9,12 @@ use hyper::Method;
 use serde::de::IgnoredAny;
 use serde_json::json;
 use tokio::runtime::Handle;
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::sleep;
 
 use crate::attempts::Attempts;
 use crate::http::Request;
-use crate::replies::Filter;
 use crate::subscription::path_of;
 use crate::{Client, ErrorKind, Result};
 
@@ -27,8 +26,6 @@ pub(crate) const CLEANUP_TIME: Duration = Duration::from_secs(5);
 pub(crate) struct Queue {
     pub client: Client,
     pub name: String,
-    /// Known after the first reply, unless no node has described the subscription then.
-    pub filter: OnceCell<Option<Filter>>,
     /// A job may be dropped on a thread outside the runtime.
     pub runtime: Handle,
     /// Each running task holds a receiver.
@@ -38,7 +35,7 @@ pub(crate) struct Queue {
 impl Queue {
     pub fn new(client: Client, name: String) -> Arc<Self> {
         let (runtime, tasks) = (Handle::current(), watch::Sender::new(()));
-        Arc::new(Self { client, name, filter: OnceCell::new(), runtime, tasks })
+        Arc::new(Self { client, name, runtime, tasks })
     }
 
     pub fn request(&self, verb: &str) -> Request {

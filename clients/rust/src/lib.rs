@@ -24,19 +24,16 @@
 //! [key](Produce::key) if you will send it again.
 
 mod attempts;
-mod backoff;
 mod claim;
 mod client;
 mod connection;
 mod error;
 mod event;
-mod glob;
 mod http;
 mod identity;
 mod leases;
 mod produce;
 mod read;
-mod replies;
 mod routing;
 mod search;
 mod selection;

@@ -1,6 +1,5 @@
 //! Stores events.
 
-use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use std::{fmt, mem};
 
@@ -10,7 +9,6 @@ use serde::{Deserialize, Serialize};
 
 use crate::attempts::{Attempts, unique_key};
 use crate::http::Request;
-use crate::leases::Queue;
 use crate::sharing::{DATA_BYTES_MAX, share};
 use crate::tag::Tag;
 use crate::timer::{format_due, parse_due};
@@ -113,7 +111,6 @@ impl Client {
             key: None,
             replicas: None,
             mistake: None,
-            replier: None,
         }
     }
 }
@@ -124,14 +121,12 @@ impl Client {
 pub struct Produce {
     client: Client,
     namespace: String,
-    request: Request,
+    pub(crate) request: Request,
     events: Vec<NewEvent>,
     attributes: Attributes,
     key: Option<String>,
     replicas: Option<u32>,
     pub(crate) mistake: Option<Error>,
-    /// Of a reply: the subscription of its job.
-    pub(crate) replier: Option<Arc<Queue>>,
 }
 
 impl Produce {
@@ -237,15 +232,6 @@ impl Produce {
         self.request.add_attributes("attr", &self.attributes)
     }
 
-    async fn send_reply(self, replier: Arc<Queue>) -> Result<Produced> {
-        let NewEvent { namespace, mut attributes, .. } = self.events[0].clone();
-        let namespace = namespace.unwrap_or_else(|| self.namespace.clone());
-        attributes.inherit(&self.attributes);
-        let produced = self.send().await?;
-        replier.warn_of_own_reply(&namespace, &attributes).await;
-        Ok(produced)
-    }
-
     async fn send(mut self) -> Result<Produced> {
         if let Some(mistake) = self.mistake {
             return Err(mistake);
@@ -290,10 +276,7 @@ impl IntoFuture for Produce {
     type Output = Result<Produced>;
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
-    fn into_future(mut self) -> Self::IntoFuture {
-        match self.replier.take() {
-            Some(replier) => Box::pin(self.send_reply(replier)),
-            None => Box::pin(self.send()),
-        }
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.send())
     }
 }

@@ -14,9 +14,6 @@ use crate::{Client, Error, ErrorKind, Result, Start};
 /// The settings of a subscription that can be changed later.
 ///
 /// `None` means the default in a new subscription, and the current value in a change.
-///
-/// If a subscription has no retry delay, each worker applies the delays that its own client has
-/// given, or else the defaults. So a delay of zero reaches only the workers of that client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(default)]
 pub struct Settings {
@@ -122,9 +119,7 @@ impl Client {
         name: impl AsRef<str>,
         settings: Settings,
     ) -> Result<Subscription> {
-        let changed = self.patch(name.as_ref(), |request| settings.apply(request)).await?;
-        self.0.backoffs.remember(name.as_ref(), &settings);
-        Ok(changed)
+        self.patch(name.as_ref(), |request| settings.apply(request)).await
     }
 
     /// Stops the deliveries of a subscription. Its workers stay connected, and finish their jobs.
@@ -227,11 +222,7 @@ impl Subscribe {
         self
     }
 
-    async fn put(&self, mut settings: Settings) -> Result<Subscription> {
-        if settings.retry_delay.is_none_or(|delay| delay.is_zero()) {
-            // That is the node's default, which has no maximum.
-            (settings.retry_delay, settings.retry_delay_max) = (None, None);
-        }
+    async fn put(&self, settings: Settings) -> Result<Subscription> {
         let mut request = self.request.clone();
         settings.apply(&mut request);
         Attempts::new(&self.client).call(request).await
@@ -242,7 +233,9 @@ impl Subscribe {
             Err(error) if error.code() == Some("exists") && self.updates => {
                 // The node confirms that the rest is the same. Without delays, it compares none.
                 let same = match self.client.subscription(&self.name).await {
-                    Ok(Subscription { settings, .. }) => Settings { retry_delay: None, ..settings },
+                    Ok(Subscription { settings, .. }) => {
+                        Settings { retry_delay: None, retry_delay_max: None, ..settings }
+                    }
                     Err(error) if *error.kind() == ErrorKind::NotFound => self.settings.clone(),
                     Err(error) => return Err(error),
                 };
@@ -295,7 +288,6 @@ impl IntoFuture for Subscribe {
             }
             self.selection.apply(&self.client, &mut self.request)?;
             let subscription = self.send().await?;
-            self.client.0.backoffs.remember(&self.name, &self.settings);
             self.apply_rate(subscription).await
         })
     }

@@ -19,13 +19,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::attempts::{Attempts, unique_key};
 use crate::claim::Claim;
-use crate::event::OnGone;
+use crate::event::{Binary, OnGone};
 use crate::http::{Request, escape};
 use crate::leases::{CLEANUP_TIME, Leases, Queue};
 use crate::search::Search;
 use crate::{Client, Error, ErrorKind, Event, Message, NewEvent, Produce, Removal, Result};
 
-const TIMER_ID_DIGITS: usize = 25;
 const WAIT_MAX: Duration = Duration::from_secs(20);
 
 impl Client {
@@ -148,12 +147,12 @@ impl Work {
     }
 
     fn accept(&mut self, queue: &Arc<Queue>, fetched: Fetched) -> Option<Batch> {
-        let Fetched { events, ack_wait_ms, retry_delay_ms, gone, reach } = fetched;
+        let Fetched { events, ack_wait_ms, gone, reach } = fetched;
         self.reach = reach;
         let batch = (!events.is_empty()).then(|| {
             let held = events.iter().map(|each| each.lease.clone()).collect();
             let leases = Leases::hold(Arc::clone(queue), held, Duration::from_millis(ack_wait_ms));
-            Batch { events, leases, is_paced: retry_delay_ms > 0, time_limit: self.time_limit }
+            Batch { events, leases, time_limit: self.time_limit }
         });
         match (gone, &mut self.on_gone) {
             (Some(removal), Some(OnGone(notify))) => notify(removal),
@@ -169,8 +168,6 @@ struct Fetched {
     events: VecDeque<LeasedEvent>,
     #[serde(default)]
     ack_wait_ms: u64,
-    #[serde(default)]
-    retry_delay_ms: u64,
     gone: Option<Removal>,
     reach: Option<u32>,
 }
@@ -179,6 +176,7 @@ struct Fetched {
 struct LeasedEvent {
     lease: String,
     attempt: u64,
+    correlation: Option<Binary>,
     #[serde(flatten)]
     event: Event,
 }
@@ -188,20 +186,18 @@ struct LeasedEvent {
 struct Batch {
     events: VecDeque<LeasedEvent>,
     leases: Arc<Leases>,
-    is_paced: bool,
     time_limit: Option<Duration>,
 }
 
 impl Batch {
     /// Skips the jobs whose leases are lost, because another worker may have them.
     fn next_job(&mut self) -> Option<Job> {
-        let (LeasedEvent { attempt, event, .. }, lease) = iter::from_fn(|| self.events.pop_front())
-            .find_map(|each| Some((each, self.leases.claim_next()?)))?;
+        let (LeasedEvent { attempt, correlation, event, .. }, lease) =
+            iter::from_fn(|| self.events.pop_front())
+                .find_map(|each| Some((each, self.leases.claim_next()?)))?;
         let message = Message { event, client: self.leases.queue.client.clone() };
         let claim = Arc::new(Claim {
             leases: Arc::clone(&self.leases),
-            attempt,
-            is_paced: self.is_paced,
             time_limit: self.time_limit.unwrap_or(Duration::MAX),
             started: Instant::now(),
             lease: Some(lease).into(),
@@ -213,7 +209,7 @@ impl Batch {
                 claim.expire();
             })
         });
-        Some(Job { message, claim, watchdog })
+        Some(Job { message, attempt, correlation, claim, watchdog })
     }
 }
 
@@ -303,6 +299,9 @@ fn task_ended() -> Error {
 #[must_use = "a job fails unless you call `ack`"]
 pub struct Job {
     message: Message,
+    attempt: u64,
+    /// `None` if the node is too old.
+    correlation: Option<Binary>,
     claim: Arc<Claim>,
     /// The task that waits for the time limit.
     watchdog: Option<JoinHandle<()>>,
@@ -311,7 +310,7 @@ pub struct Job {
 impl Job {
     /// Returns the number of this attempt at the job, from 1.
     pub fn attempt(&self) -> u64 {
-        self.claim.attempt
+        self.attempt
     }
 
     /// Runs `work`, and cancels it at the [time limit](Work::time_limit).
@@ -331,7 +330,7 @@ impl Job {
     /// Marks the job as failed. It comes again after the [retry delay](crate::Settings), or is
     /// parked with the first 200 bytes of `reason`.
     pub async fn nack(self, reason: impl AsRef<str>) -> Result<()> {
-        let request = self.claim.nack_request(reason.as_ref());
+        let request = self.claim.failure("nack", reason.as_ref());
         self.give_up(request).await
     }
 
@@ -363,28 +362,24 @@ impl Job {
     ///
     /// Its attribute `correlation` is the job's, or else the id that the job's producer got, which
     /// for a delayed job is that of its timer.
+    ///
+    /// If the job's own subscription would get the reply, the error is
+    /// [`BadRequest`](ErrorKind::BadRequest).
     pub fn reply(&self, event: impl Into<NewEvent>) -> Produce {
         let name = &self.queue().name;
-        let correlation = self.attributes.get_all("correlation").next();
-        let timer = self.attributes.get_all("timer").next();
-        // An attribute `timer` that is not an id is the user's own.
-        let first_id = timer
-            .filter(|id| id.len() == TIMER_ID_DIGITS && id.iter().all(u8::is_ascii_digit))
-            .unwrap_or(self.id.as_bytes());
         let mut reply = self
             .respond(format!("{}/reply", self.namespace), event)
-            .attribute("correlation", correlation.unwrap_or(first_id))
             .key(format!("reply-{name}-{}", self.id));
-        if self.namespace.ends_with("/reply") && self.parent.is_some() && correlation.is_some() {
-            reply.mistake = Some(Error::invalid(format!(
-                "the subscription {name:?} gets the replies in {:?}, so it would answer itself \
-                 for ever: narrow its patterns",
-                self.namespace
-            )));
-        } else if self.claim.time_left().is_zero() {
-            reply.mistake = Some(self.claim.late_error());
+        reply.request.set("subscription", name);
+        match &self.correlation {
+            _ if self.claim.time_left().is_zero() => reply.mistake = Some(self.claim.late_error()),
+            Some(Binary(correlation)) => reply = reply.attribute("correlation", correlation),
+            None => {
+                reply.mistake = Some(Error::needs_upgrade(
+                    "the node that gave this job is too old for replies: upgrade weir on all nodes",
+                ));
+            }
         }
-        reply.replier = Some(Arc::clone(self.queue()));
         reply
     }
 
@@ -422,7 +417,7 @@ impl Drop for Job {
         }
         if let Some(lease) = self.claim.take() {
             tracing::warn!(id = self.id, "a job has failed: it was dropped without ack or nack");
-            let request = self.claim.nack_request("the job was not acknowledged");
+            let request = self.claim.failure("nack", "the job was not acknowledged");
             self.claim.leases.abandon(request, vec![lease]);
         }
     }

@@ -1,8 +1,8 @@
 defmodule Weir.Cluster do
   @moduledoc false
   # The state that a client's callers share: the current node and its silence, the pool, idle
-  # connections, the cluster's uuid, the last id written, the retry delays of subscriptions, and
-  # the targets and idle lanes of `Weir.Tag`.
+  # connections, the cluster's uuid, the last id written, and the targets and idle lanes of
+  # `Weir.Tag`.
   # Requests run in the callers or in the senders of `Weir.Sharing`, so this process never waits for
   # a node.
 
@@ -59,11 +59,6 @@ defmodule Weir.Cluster do
   """
   @spec heard(Weir.client(), URI.t(), String.t() | nil) :: :ok
   def heard(client, node, last_id \\ nil), do: GenServer.cast(client, {:heard, node, last_id})
-
-  @doc "Adds to the known retry delays of a subscription, and returns all of them."
-  @spec delays(Weir.client(), String.t(), keyword()) :: keyword()
-  def delays(client, name, given \\ []),
-    do: GenServer.call(client, {:delays, name, given}, :infinity)
 
   @doc "Keeps any connection for another request, or closes it. Releases any place."
   @spec checkin(Weir.client(), HTTP.t() | nil, reference() | nil) :: :ok
@@ -125,7 +120,6 @@ defmodule Weir.Cluster do
        pool: %Pool{size: config.max_connections},
        checking?: false,
        silent_since: nil,
-       delays: %{},
        warned: MapSet.new()
      }}
   end
@@ -147,11 +141,6 @@ defmodule Weir.Cluster do
 
   def handle_call({:share, event, deadline}, from, state),
     do: {:noreply, admit(%{state | sharing: Sharing.join(state.sharing, from, event, deadline)})}
-
-  def handle_call({:delays, name, given}, _from, state) do
-    delays = Keyword.merge(state.delays[name] || [], given)
-    {:reply, delays, if(given == [], do: state, else: put_in(state.delays[name], delays))}
-  end
 
   def handle_call({:change_node, node}, _from, state) do
     {before, rest} = Enum.split_while(state.nodes, &(&1 != node))

@@ -221,6 +221,7 @@ defmodule Weir.Codec do
       cursor: fields["cursor"],
       attempt: fields["attempt"],
       lease: fields["lease"],
+      correlation: bytes(fields["correlation"]),
       serializer: serializer,
       attributes: attributes,
       data: stored_data(fields)

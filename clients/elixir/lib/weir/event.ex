@@ -7,6 +7,7 @@ defmodule Weir.Event do
     * `:type` - the attribute `"type"`, if the event has it once
     * `:cursor` - in a read, the `:from` that continues after this event
     * `:attempt`, `:lease` - in a subscription, the count of attempts from 1, and the lease
+    * `:correlation` - in a subscription, the attribute `"correlation"` that a reply gets
     * `:serializer` - the client's `Weir.Serializer`, for `decode!/1`
   """
 
@@ -20,6 +21,7 @@ defmodule Weir.Event do
     :cursor,
     :attempt,
     :lease,
+    :correlation,
     :serializer,
     attributes: %{},
     data: ""
@@ -35,6 +37,7 @@ defmodule Weir.Event do
           cursor: String.t() | nil,
           attempt: pos_integer() | nil,
           lease: String.t() | nil,
+          correlation: binary() | nil,
           serializer: module() | nil,
           attributes: %{optional(String.t()) => binary() | [binary()]},
           data: binary()

@@ -9,11 +9,7 @@ defmodule Weir.Queue do
             checkpoint_every checkpoint_after transient)a
   @durations ~w(ack_wait retry_delay retry_delay_max checkpoint_after)a
   @delays [:retry_delay, :retry_delay_max]
-  @retry_delay_ms 1_000
-  @retry_delay_ms_max 300_000
-  @jitter 0.25
   @reason_bytes_max 200
-  @brief_ms 4_000
   # A subscription may be deleted between the requests of an update.
   @update_tries 5
 
@@ -34,7 +30,6 @@ defmodule Weir.Queue do
       if update?, do: create_or_update(queue, opts, @update_tries), else: create_same(queue, opts)
 
     with {:ok, row} <- result,
-         :ok <- remember_delays(queue, opts),
          do: apply_rate(queue, wanted, row["rate"] || "none", update?)
   end
 
@@ -80,11 +75,11 @@ defmodule Weir.Queue do
     end
   end
 
-  # With the present settings, only the options that cannot be changed can still conflict.
+  # With the present settings and no delays, only the fixed options can still conflict.
   defp put_despite_settings(queue, opts) do
     with {:error, %Error{problem: %{"type" => "urn:weir:exists"}}} <- put(queue, opts),
          {:ok, row} <- request(queue, "GET", []),
-         do: put(queue, Keyword.merge(opts, settings(row)))
+         do: put(queue, opts |> Keyword.merge(settings(row)) |> Keyword.drop(@delays))
   end
 
   defp settings(row) do
@@ -101,22 +96,12 @@ defmodule Weir.Queue do
         do: {key, value}
   end
 
-  defp remember_delays({config, name}, opts) do
-    Cluster.delays(config.name, name, for({key, ms} <- opts, key in @delays, ms, do: {key, ms}))
-    :ok
-  end
-
-  # No delay is the nodes' default, which has no maximum.
-  defp put(queue, opts) do
-    if opts[:retry_delay] in [nil, 0],
-      do: request(queue, "PUT", Keyword.drop(opts, @delays)),
-      else: request(queue, "PUT", opts)
-  end
+  defp put(queue, opts), do: request(queue, "PUT", opts)
 
   @spec change(t(), keyword()) :: :ok | {:error, Error.t()}
   def change(queue, opts) do
     opts = Keyword.validate!(opts, @changeable ++ [:paused, :rate])
-    with {:ok, _row} <- request(queue, "PATCH", opts), do: remember_delays(queue, opts)
+    with {:ok, _row} <- request(queue, "PATCH", opts), do: :ok
   end
 
   @spec state(t()) :: Weir.result(Weir.subscription_state())
@@ -124,11 +109,6 @@ defmodule Weir.Queue do
     with {:ok, row} <- request(queue, "GET", []),
          do: {:ok, %{cursor: row["cursor"], paused: row["paused"] == true, rate: row["rate"]}}
   end
-
-  @doc "Returns the node's description, and does not wait long for nodes that are down."
-  @spec describe_briefly(t()) :: Weir.result(map())
-  def describe_briefly({config, name}),
-    do: Attempts.call(config, HTTP.request("GET", path(name)), timeout: @brief_ms, lease?: true)
 
   defp request({config, name}, method, opts),
     do: Attempts.call(config, HTTP.request(method, path(name), Enum.map(opts, &parameter/1)))
@@ -146,18 +126,6 @@ defmodule Weir.Queue do
     {per_key, opts} = Keyword.pop(opts, :per_key)
     query = [request: id, limit: limit, per_key: per_key, wait: Codec.duration(opts[:wait])]
     Attempts.call(config, HTTP.request("POST", path(name) <> "/next", query), opts)
-  end
-
-  @doc "Returns the delay after a failed attempt, for a subscription that has no retry delay."
-  @spec retry_delay(t(), pos_integer()) :: non_neg_integer()
-  def retry_delay({config, name}, attempt) do
-    delays = Cluster.delays(config.name, name)
-    first = delays[:retry_delay] || @retry_delay_ms
-
-    doubled =
-      min(first * 2 ** min(attempt - 1, 64), delays[:retry_delay_max] || @retry_delay_ms_max)
-
-    round(max(first, doubled) * (1 + @jitter * :rand.uniform()))
   end
 
   @doc "Returns the reason with which an event fails at its time limit."

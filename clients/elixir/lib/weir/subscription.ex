@@ -15,10 +15,8 @@ defmodule Weir.Subscription do
 
   # `:fetch` and `:extend` are tasks, `:request` is the id of the unanswered fetch, and `:held` has
   # the leases that the subscriber has not settled, including those that are `:lost`. `:batch` has
-  # the lease and the attempt of each event of the last batch. `:delays?` says that the
-  # subscription has a retry delay of its own. `:unacked` has the leases of a failed `ack_through`.
+  # the leases of the last batch, and `:unacked` those of a failed `ack_through`.
   # `:watched` has the leases for which the time limit runs, and `:late` those that it has failed.
-  # `:filter` says which events the subscription takes, once a reply has needed that.
   defstruct [
     :queue,
     :subscriber,
@@ -30,9 +28,7 @@ defmodule Weir.Subscription do
     :ack_wait,
     :reach,
     :search,
-    :delays?,
     :watchdog,
-    :filter,
     batch: [],
     held: [],
     lost: [],
@@ -75,13 +71,10 @@ defmodule Weir.Subscription do
   @spec start_link(%__MODULE__{}) :: GenServer.on_start()
   def start_link(state), do: GenServer.start_link(__MODULE__, state)
 
-  @doc "Returns the queue and any filter that was kept, unless the event's time limit has passed."
-  @spec begin_reply(pid(), Event.t()) :: {:ok, Queue.t(), term()} | {:error, Error.t()}
+  @doc "Returns the queue, unless the event's time limit has passed."
+  @spec begin_reply(pid(), Event.t()) :: {:ok, Queue.t()} | {:error, Error.t()}
   def begin_reply(subscription, event),
     do: GenServer.call(subscription, {:begin_reply, event.lease}, :infinity)
-
-  @spec keep_filter(pid(), term()) :: :ok
-  def keep_filter(subscription, filter), do: GenServer.cast(subscription, {:filter, filter})
 
   @doc "Lets go of the event if its lease is lost, and tells whether it was."
   @spec drop_lost(pid(), Event.t()) :: boolean()
@@ -92,11 +85,11 @@ defmodule Weir.Subscription do
           :ok | {:error, Error.t()}
   def settle(subscription, verb, events, opts) do
     leases = Enum.map(List.wrap(events), fn %Event{lease: lease} when lease != nil -> lease end)
-    {queue, groups, late} = GenServer.call(subscription, {:group, verb, leases, opts}, :infinity)
-    results = for {leases, opts} <- groups, do: Queue.settle(queue, verb, leases, opts)
+    {queue, timely, late} = GenServer.call(subscription, {:begin_settle, verb, leases}, :infinity)
+    result = Queue.settle(queue, verb, timely, opts)
     # After a failure, the leases end by themselves.
     GenServer.cast(subscription, {:release, leases})
-    Enum.find(results, late, &(&1 != :ok))
+    with :ok <- result, do: late
   end
 
   @spec ack_through(pid(), Event.t()) :: :ok | {:error, Error.t()}
@@ -119,21 +112,18 @@ defmodule Weir.Subscription do
 
   @impl true
   def handle_call({:begin_reply, lease}, _from, state) do
-    answer = if lease in state.late, do: late_error(state), else: {:ok, state.queue, state.filter}
+    answer = if lease in state.late, do: late_error(state), else: {:ok, state.queue}
     {:reply, answer, state}
   end
 
-  def handle_call({:group, verb, leases, opts}, _from, state) do
+  def handle_call({:begin_settle, verb, leases}, _from, state) do
     {late, leases} = Enum.split_with(leases, &(&1 in state.late))
-    groups = if verb == :nack, do: group_by_delay(state, leases, opts), else: [{leases, opts}]
     result = if verb == :ack and late != [], do: late_error(state), else: :ok
-    {:reply, {state.queue, groups, result}, watch(state, state.watched -- leases)}
+    {:reply, {state.queue, leases, result}, watch(state, state.watched -- leases)}
   end
 
   def handle_call({:through, lease}, _from, state) do
-    order =
-      if lease in state.unacked, do: state.unacked, else: Enum.map(state.batch, &elem(&1, 0))
-
+    order = if lease in state.unacked, do: state.unacked, else: state.batch
     open = MapSet.new(state.held ++ state.unacked)
 
     case Enum.split_while(order, &(&1 != lease)) do
@@ -154,7 +144,6 @@ defmodule Weir.Subscription do
     do: {:noreply, release(%{state | unacked: state.unacked -- leases}, leases)}
 
   def handle_cast({:unacked, leases}, state), do: {:noreply, %{state | unacked: leases}}
-  def handle_cast({:filter, filter}, state), do: {:noreply, %{state | filter: filter}}
 
   @impl true
   def handle_info({ref, result}, state) when ref == state.fetch.ref,
@@ -190,8 +179,7 @@ defmodule Weir.Subscription do
     reason = Queue.late_reason(state.opts.time_limit)
     warn(state, "fails #{length(state.watched)} of its events: #{reason}")
 
-    for {leases, opts} <- group_by_delay(state, state.watched -- state.lost, reason: reason),
-        do: Task.start(fn -> settle_briefly(state, :nack, leases, opts) end)
+    Task.start(fn -> settle_briefly(state, :nack, state.watched -- state.lost, reason: reason) end)
 
     {:noreply, %{state | late: state.watched, lost: state.watched ++ state.lost, watched: []}}
   end
@@ -215,18 +203,6 @@ defmodule Weir.Subscription do
   defp settle_briefly(state, verb, leases, opts) do
     with {:error, error} <- Queue.settle(state.queue, verb, leases, [timeout: @stop_ms] ++ opts),
          do: warn(state, "could not #{verb} its events: #{error.message}")
-  end
-
-  # A nack has one delay, and the client's delay depends on the attempt.
-  defp group_by_delay(state, leases, opts) do
-    if opts[:delay] || state.delays? do
-      [{leases, opts}]
-    else
-      attempts = Map.new(state.batch)
-
-      for {attempt, leases} <- Enum.group_by(leases, &(attempts[&1] || 1)),
-          do: {leases, Keyword.put(opts, :delay, Queue.retry_delay(state.queue, attempt))}
-    end
   end
 
   defp watch(%{opts: %{time_limit: :infinity}} = state, _leases), do: state
@@ -275,8 +251,7 @@ defmodule Weir.Subscription do
     tell_gone(state, answer["gone"])
     held = Enum.map(events, & &1.lease)
     state = %{state | subscribed?: true, request: nil, held: held, reach: answer["reach"]}
-    batch = Enum.map(events, &{&1.lease, &1.attempt})
-    state = %{state | batch: batch, delays?: answer["retry_delay_ms"] != nil}
+    state = %{state | batch: held}
 
     if events == [] do
       {:noreply, fetch(state)}
@@ -300,10 +275,8 @@ defmodule Weir.Subscription do
 
   # The culprit in a batch is unknown. When its leases end, the node delivers each event alone.
   defp after_exit(state, _crash) do
-    if match?([_], state.held) do
-      [{leases, opts}] = group_by_delay(state, state.held, reason: "the subscriber has crashed")
-      settle_briefly(state, :nack, leases, opts)
-    end
+    if match?([_], state.held),
+      do: settle_briefly(state, :nack, state.held, reason: "the subscriber has crashed")
 
     %{state | held: []}
   end

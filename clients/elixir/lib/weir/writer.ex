@@ -9,8 +9,10 @@ defmodule Weir.Writer do
   @shared_bytes_max 65_536
   @unreachable_version 2 ** 53 - 1
 
-  @spec produce(Config.t(), binary(), [Weir.event()], keyword()) :: Weir.result(Produced.t())
-  def produce(config, namespace, events, opts) do
+  @doc "Stores events. `more` has parameters that are not options of the public functions."
+  @spec produce(Config.t(), binary(), [Weir.event()], keyword(), keyword()) ::
+          Weir.result(Produced.t())
+  def produce(config, namespace, events, opts, more \\ []) do
     opts = Keyword.validate!(opts, ~w(attributes parent expect key local ttl replicas delay at)a)
     if opts[:local] && !opts[:key], do: raise(ArgumentError, ":local needs a :key")
     schedule = Codec.schedule(opts)
@@ -23,7 +25,7 @@ defmodule Weir.Writer do
       ttl: Codec.duration(opts[:ttl])
     ]
 
-    query = query ++ schedule ++ Keyword.take(opts, [:parent, :expect, :replicas, :local])
+    query = query ++ schedule ++ Keyword.take(opts, [:parent, :expect, :replicas, :local]) ++ more
     events = Enum.map(events, &Serializer.prepare(&1, config.serializer, opts[:attributes]))
     request = produce_request(query, events, opts[:attributes], key)
     wait = opts[:replicas] && @replicas_wait_ms

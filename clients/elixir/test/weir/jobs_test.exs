@@ -129,71 +129,12 @@ defmodule Weir.JobsTest do
     assert {:ok, %{rate: nil}} = Weir.subscription_state(@client, name)
   end
 
-  for opts <- [
-        [],
-        [delay: 0],
-        [delay: 0, attributes: [correlation: "own"]],
-        [attributes: [timer: "egg"]]
-      ] do
-    test "a reply has the id that the producer got, with #{inspect(opts)}", %{name: name} do
-      start_worker(name, handler: &{:reply, &1.id})
-      {:ok, %{id: id}} = Weir.produce(@client, "/" <> name, "x", unquote(opts))
-      reply = first_event("/#{name}/reply")
-      assert reply.attributes["correlation"] == (unquote(opts)[:attributes][:correlation] || id)
-      assert reply.parent == reply.data
-    end
-  end
-
   test "a handler replies with the error before it parks", %{name: name, namespace: namespace} do
     start_worker(name, handler: fn _ -> {:park, "bad address", reply: true} end)
     {:ok, _} = Weir.produce(@client, namespace, "x")
     assert first_event("/$weir/parked/" <> name).attributes["reason"] == "bad address"
     {:ok, [reply]} = Weir.read(@client, namespace <> "/reply")
     assert reply.attributes["error"] == "bad address"
-  end
-
-  for {pattern, place, taken?} <- [
-        {"**", "a/reply", true},
-        {"*", "a/reply", false},
-        {"*", "b", true},
-        {"*", ".b", false},
-        {"**", "b/.c/d", false},
-        {"*.b", ".b", true},
-        {"**/reply", "reply", true},
-        {"**/reply", "a/b/reply", true},
-        {"b/**", "b", false},
-        {"*/r?p*y", "a/répzzy", true},
-        {"[]x-z][!a-c]", "yd", true},
-        {"[]x-z][!a-c]", "]b", false},
-        {~S"[a\-c-]\*", "-*", true},
-        {~S"[a\-c-]\*", "b*", false},
-        {"b", "b", true}
-      ] do
-    test "with the pattern #{pattern}, a reply in #{place} warns: #{taken?}", %{name: name} do
-      [first, pattern, place] =
-        Enum.map(["a", unquote(pattern), unquote(place)], &"/#{name}/#{&1}")
-
-      {:ok, subscription} = Weir.subscribe(@client, name, self(), patterns: [first, pattern])
-      {:ok, _} = Weir.produce(@client, first, "x")
-      assert_receive {:events, [event]}
-      reply = fn _ -> {:ok, _} = Weir.reply(subscription, event, "y", namespace: place) end
-      logged = warnings(fn -> Enum.each(1..2, reply) end)
-      {:ok, taken} = Weir.read(@client, pattern, parent: event.id)
-      count = if unquote(taken?), do: 1, else: 0
-      assert {length(logged), length(taken)} == {count, count}
-    end
-  end
-
-  test "a reply that lacks the attributes of its subscription does not warn", %{name: name} do
-    opts = [patterns: "/#{name}/**", attributes: [k: <<255>>], any_attributes: [type: ~w(a b)]]
-    {:ok, subscription} = Weir.subscribe(@client, name, self(), opts)
-    {:ok, _} = Weir.produce(@client, "/#{name}/1", "x", attributes: [k: <<255>>, type: "a"])
-    assert_receive {:events, [event]}
-
-    for {k, type, count} <- [{<<254>>, "b", 0}, {<<255>>, "c", 0}, {<<255>>, "b", 1}] do
-      reply = fn -> Weir.reply(subscription, event, "y", attributes: [k: k, type: type]) end
-      assert length(warnings(reply)) == count
-    end
   end
 
   test "a handler that hangs is killed, and its event is retried and parked", %{name: name} do

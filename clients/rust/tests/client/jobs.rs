@@ -1,4 +1,4 @@
-//! Timers, rates, replies and time limits.
+//! Timers, rates and time limits.
 
 use std::future::pending;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::{StreamExt, TryStreamExt};
 use serde_json::json;
 use tokio::spawn;
-use weir::{Client, ErrorKind, Job, Message, NewEvent, Part, Settings};
+use weir::{Client, ErrorKind, Message, Part, Settings};
 
 use crate::Outcome;
 use crate::live::client;
@@ -16,10 +16,6 @@ use crate::mock::Mock;
 const HOUR: Duration = Duration::from_secs(3600);
 const PATIENCE: Duration = Duration::from_secs(60);
 const LIMIT: Duration = Duration::from_millis(50);
-
-async fn next_job(client: &Client, subscription: &str) -> weir::Result<Job> {
-    client.work(subscription).idle(PATIENCE).jobs().next().await.expect("a job")
-}
 
 async fn first_event(client: &Client, pattern: &str) -> weir::Result<Message> {
     let mut events = client.read([pattern]).follow().await?;
@@ -118,88 +114,6 @@ async fn a_subscription_is_created_with_a_rate() -> Outcome {
     assert_eq!(*subscribe().rate(0, HOUR).await.unwrap_err().kind(), ErrorKind::InvalidInput);
     assert_eq!(subscribe().rate(7, HOUR).update(true).await?.rate.unwrap(), "7/1h");
     Ok(())
-}
-
-#[tokio::test]
-#[ignore = "needs an empty node at WEIR_URL"]
-async fn a_reply_has_the_id_that_the_producer_got() -> Outcome {
-    let client = client();
-    client.subscribe("correlation", ["/correlation/*"]).await?;
-    for (name, is_delayed, own) in [("a", false, None), ("b", true, None), ("c", true, Some("own"))]
-    {
-        let mut produce = client.produce(format!("/correlation/{name}"), "x");
-        if is_delayed {
-            produce = produce.delay(Duration::ZERO);
-        } else {
-            produce = produce.attribute("timer", "egg");
-        }
-        if let Some(own) = own {
-            produce = produce.attribute("correlation", own);
-        }
-        let id = produce.await?.id;
-        let job = next_job(&client, "correlation").await?;
-        job.reply("y").await?;
-        let reply = first_event(&client, &format!("/correlation/{name}/reply")).await?;
-        assert_eq!(reply.attributes.get("correlation"), own.or(Some(&id)));
-        assert_eq!(reply.parent.as_ref(), Some(&job.id));
-        job.ack().await?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
-#[ignore = "needs an empty node at WEIR_URL"]
-async fn a_reply_warns_once_if_its_own_subscription_takes_it() -> Outcome {
-    let cases = [
-        ("**", "a/reply", true),
-        ("*", "a/reply", false),
-        ("*", "b", true),
-        ("*", ".b", false),
-        ("**", "b/.c/d", false),
-        ("*.b", ".b", true),
-        ("**/reply", "reply", true),
-        ("**/reply", "a/b/reply", true),
-        ("b/**", "b", false),
-        ("*/r?p*y", "a/répzzy", true),
-        ("[]x-z][!a-c]", "yd", true),
-        ("[]x-z][!a-c]", "]b", false),
-        (r"[a\-c-]\*", "-*", true),
-        (r"[a\-c-]\*", "b*", false),
-        ("b", "b", true),
-    ];
-    for (index, (pattern, place, is_taken)) in cases.into_iter().enumerate() {
-        let (client, name) = (client(), format!("own-{index}"));
-        let [first, pattern, place] = ["a", pattern, place].map(|end| format!("/{name}/{end}"));
-        client.subscribe(&name, [&first, &pattern]).await?;
-        client.produce(first, "x").await?;
-        let job = next_job(&client, &name).await?;
-        take_warnings();
-        for _ in 0..2 {
-            job.reply(NewEvent::from("y").namespace(&place)).without_key().await?;
-        }
-        let warnings = take_warnings().into_iter().filter(|text| text.contains("own replies"));
-        assert_eq!(warnings.count(), usize::from(is_taken), "{pattern} {place}");
-        let read = client.read([&pattern]).parent(&job.id).await?;
-        assert_eq!(read.count().await > 0, is_taken, "the node's view of {pattern} {place}");
-        job.ack().await?;
-    }
-    Ok(())
-}
-
-#[tokio::test]
-#[ignore = "needs an empty node at WEIR_URL"]
-async fn a_reply_that_lacks_the_attributes_of_its_subscription_does_not_warn() -> Outcome {
-    let client = client();
-    let subscribe = client.subscribe("typed", ["/typed/**"]).attribute("k", b"\xff");
-    subscribe.any_attribute("type", ["a", "b"]).await?;
-    client.produce("/typed/1", "x").attribute("k", b"\xff").attribute("type", "a").await?;
-    let job = next_job(&client, "typed").await?;
-    take_warnings();
-    for (k, kind, warnings) in [(b"\xfe", "b", 0), (b"\xff", "c", 0), (b"\xff", "b", 1)] {
-        job.reply(NewEvent::from("y").attribute("k", k)).attribute("type", kind).await?;
-        assert_eq!(take_warnings().len(), warnings);
-    }
-    Ok(job.ack().await?)
 }
 
 #[tokio::test]

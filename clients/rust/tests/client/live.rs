@@ -84,7 +84,7 @@ async fn only_a_drop_or_a_nack_counts_as_an_attempt() -> Outcome {
     let client = client();
     let settings =
         Settings { ack_wait: Some(HOUR), retry_delay: Some(Duration::ZERO), ..Settings::default() };
-    let subscribe = client.subscribe("jobs", ["/jobs/**"]).group_key("none").start(Start::End);
+    let subscribe = client.subscribe("jobs", ["/jobs/*"]).group_key("none").start(Start::End);
     assert_eq!(subscribe.settings(settings).await?.settings.ack_wait, Some(HOUR));
     client.produce("/jobs/1", "x").await?;
     for turns in 0..40 {
@@ -105,7 +105,7 @@ async fn only_a_drop_or_a_nack_counts_as_an_attempt() -> Outcome {
     assert!(!job.reply("first").await?.repeated);
     assert!(job.reply("second").await?.repeated);
     assert!(!job.reply("third").without_key().await?.repeated);
-    job.ack().await?;
-    assert_eq!(*next().await?.reply("loop").await.unwrap_err().kind(), ErrorKind::InvalidInput);
-    Ok(())
+    let own = job.reply(NewEvent::from("loop").namespace("/jobs/2")).without_key().await;
+    assert!(own.unwrap_err().to_string().contains("own reply"));
+    Ok(job.ack().await?)
 }

@@ -329,7 +329,8 @@ func (c command) work(ctx context.Context) error {
 	defer stop()
 	config := weir.WorkConfig{Subscription: c.Subscription, Batch: c.Batch, Idle: c.Idle.duration()}
 	handled := 0
-	return c.client.Work(ctx, config, func(ctx context.Context, job *weir.Job) error {
+	var refusal error
+	err := c.client.Work(ctx, config, func(ctx context.Context, job *weir.Job) error {
 		if handled++; handled == c.StopAfter {
 			defer stop()
 		}
@@ -343,8 +344,9 @@ func (c command) work(ctx context.Context) error {
 			}
 		}
 		if c.Reply {
-			if _, err := job.Reply(ctx, bytes.ToUpper(job.Data)); err != nil {
-				return err
+			if _, refusal = job.Reply(ctx, bytes.ToUpper(job.Data)); refusal != nil {
+				stop()
+				return refusal
 			}
 		}
 		if job.Attempt > c.Fail {
@@ -355,4 +357,5 @@ func (c command) work(ctx context.Context) error {
 		}
 		return errors.New("failed")
 	})
+	return cmp.Or(refusal, err)
 }

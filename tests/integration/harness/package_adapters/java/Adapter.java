@@ -387,6 +387,16 @@ final class Adapter {
     }
   }
 
+  private void reply(Job job) {
+    try {
+      job.reply(NewEvent.text(job.event().text().toUpperCase(Locale.ROOT)));
+    } catch (WeirException e) {
+      refusal = e;
+      worker.stop();
+      throw e;
+    }
+  }
+
   private void handle(Job job) throws IOException {
     say("item", item(job.event()).put("attempt", job.attempt()));
     if (command.has("park")) {
@@ -396,7 +406,7 @@ final class Adapter {
       IN.readLine();
     }
     if (flag("reply")) {
-      job.reply(NewEvent.text(job.event().text().toUpperCase(Locale.ROOT)));
+      reply(job);
     }
     if (job.attempt() <= integer("fail")) {
       if (command.hasNonNull("delay")) {

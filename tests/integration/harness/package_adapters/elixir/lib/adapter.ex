@@ -206,10 +206,11 @@ defmodule Adapter do
   defp work(subscription, args, [job | jobs], count) do
     say(%{item: item(job)})
     if args[:hold], do: IO.read(:line)
-    if args[:reply], do: {:ok, _} = Weir.reply(subscription, job, String.upcase(job.data))
+    reply = args[:reply] && Weir.reply(subscription, job, String.upcase(job.data))
 
     result =
       cond do
+        match?({:error, _}, reply) -> with :ok <- Weir.unsubscribe(subscription), do: reply
         args[:park] -> Weir.park(subscription, job, reason: "hopeless")
         job.attempt > Map.get(args, :fail, 0) -> Weir.ack(subscription, job)
         true -> Weir.nack(subscription, job, [reason: "failed"] ++ opts(args, [:delay]))

@@ -30,7 +30,7 @@ public final class DeliveryOptions {
     return new DeliveryOptions(body.with("concurrency", count));
   }
 
-  /** Sets the delay after a job's first failure, which doubles with each further failure. */
+  /** Sets the delay after a job's first failure, which then doubles. The default is 1 second. */
   public DeliveryOptions retryDelay(Duration delay) {
     return new DeliveryOptions(body.with("retry_delay", delay));
   }

@@ -14,7 +14,7 @@ final class ErrorTexts {
     String text =
         "this node is too old for this call (unknown path): "
             + "upgrade weir on all nodes, or check the URL";
-    return new WeirException(problem.put("type", "urn:weir:needs_upgrade").put("detail", text));
+    return WeirException.needsUpgrade(problem, text);
   }
 
   /** Replaces the parameters of HTTP in the node's advice with the options of this package. */

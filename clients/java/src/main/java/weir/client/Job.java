@@ -8,31 +8,28 @@ import java.util.List;
 import java.util.UUID;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.atomic.AtomicReference;
-import java.util.regex.Pattern;
 
 /** An event that a worker holds while its handler runs. Only its first verdict counts. */
 public final class Job {
   private static final int REASON_BYTES_MAX = 200;
-  // Any other attribute "timer" is the user's own.
-  private static final Pattern TIMER_ID = Pattern.compile("[0-9]{25}");
 
   private final Cluster cluster;
   private final Leases leases;
-  private final OwnReplies ownReplies;
   private final Event event;
   private final String lease;
   private final int attempt;
+  private final JsonNode correlation; // null if the node is too old
   private final AtomicReference<Runnable> verdict = new AtomicReference<>();
   private volatile String overdueReason; // null until the time limit has passed
   private boolean settled;
 
-  Job(Cluster cluster, Leases leases, OwnReplies ownReplies, JsonNode fields) {
+  Job(Cluster cluster, Leases leases, JsonNode fields) {
     this.cluster = cluster;
     this.leases = leases;
-    this.ownReplies = ownReplies;
     event = new Event(Line.of(fields));
     lease = fields.path("lease").asText();
     attempt = fields.path("attempt").asInt();
+    correlation = fields.get("correlation");
   }
 
   /** Returns the event to handle. */
@@ -61,7 +58,7 @@ public final class Job {
 
   /** Fails the job. It comes again after the retry delay, or is parked with the reason. */
   public void nack(String reason) {
-    fail("nack", reason, defaultDelay());
+    fail("nack", reason, Parameters.NONE);
   }
 
   /** Fails the job, with a delay of its own. Zero means at once. */
@@ -82,46 +79,35 @@ public final class Job {
    * <p>Only the first reply is stored, even if the job is delivered again. That needs a majority of
    * the nodes.
    *
+   * @throws BadRequestException if the job's own subscription would get the reply
    * @throws CancellationException if the job's time limit has passed
    */
   public Produced reply(NewEvent reply) {
     if (overdueReason != null) { // this reply would displace that of the next attempt
       throw new CancellationException(overdueReason);
     }
-    String own = event.namespace();
-    List<byte[]> correlation = event.attributeBytes("correlation");
-    boolean isReply =
-        own.endsWith("/reply") && event.parent().isPresent() && !correlation.isEmpty();
-    if (reply.namespace().map(own::equals).orElse(isReply)) {
-      throw new IllegalStateException(
-          "the subscription would answer its own replies in "
-              + own
-              + ": narrow its patterns, or reply elsewhere");
+    if (correlation == null) {
+      String text = "the node that gave this job is too old for replies: upgrade weir on all nodes";
+      throw WeirException.needsUpgrade(Json.object(), text);
     }
     NewEvent child = reply.withParent(event.id());
     if (!child.hasAttribute("correlation")) {
-      String producersId =
-          event.attribute("timer").filter(TIMER_ID.asMatchPredicate()).orElse(event.id());
-      child =
-          child.withAttribute(
-              "correlation",
-              correlation.isEmpty() ? producersId.getBytes(UTF_8) : correlation.get(0));
+      child = child.withAttribute("correlation", Json.bytes(correlation));
     }
     String key = "reply-" + leases.subscription + "-" + event.id();
     if (!Request.fitsHeader(key)) {
       key = UUID.nameUUIDFromBytes(key.getBytes(UTF_8)).toString();
     }
-    String namespace = reply.namespace().orElse(own + "/reply");
-    var options = ProduceOptions.defaults().key(key);
-    Produced produced = new Producer(cluster).produce(namespace, List.of(child), options);
-    ownReplies.check(namespace, child);
-    return produced;
+    String namespace = reply.namespace().orElse(event.namespace() + "/reply");
+    var options =
+        new ProduceOptions(Parameters.NONE.with("subscription", leases.subscription), key);
+    return new Producer(cluster).produce(namespace, List.of(child), options);
   }
 
   /** Makes a nack the verdict, unless there is a verdict already. It does not send it. */
   void expire(String reason) {
     overdueReason = reason;
-    decide("nack", defaultDelay().with("reason", shorten(reason)));
+    decide("nack", Parameters.NONE.with("reason", shorten(reason)));
   }
 
   /** A node refuses a reason that is too long, contains NUL, or is not UTF-8. */
@@ -132,13 +118,6 @@ public final class Job {
       end--;
     }
     return new String(bytes, 0, end, UTF_8);
-  }
-
-  private Parameters defaultDelay() {
-    return leases
-        .retryDelay(attempt)
-        .map(delay -> Parameters.NONE.with("delay", delay))
-        .orElse(Parameters.NONE);
   }
 
   private void fail(String verb, String reason, Parameters options) {

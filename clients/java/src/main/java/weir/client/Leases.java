@@ -4,9 +4,7 @@ import static java.lang.System.Logger.Level.WARNING;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import com.fasterxml.jackson.databind.JsonNode;
-import java.time.Duration;
 import java.util.List;
-import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.ConcurrentHashMap;
@@ -23,7 +21,6 @@ final class Leases implements AutoCloseable {
       Executors.newSingleThreadScheduledExecutor(task -> Threads.daemon("weir-leases", task));
   private Future<?> extending;
   private long ackWaitMillis;
-  private volatile boolean hasRetryDelay;
 
   Leases(Cluster cluster, String subscription) {
     this.cluster = cluster;
@@ -37,15 +34,7 @@ final class Leases implements AutoCloseable {
   /** Takes the leases of an answer to {@code next}. */
   void hold(JsonNode answer) {
     answer.path("events").forEach(event -> held.add(event.path("lease").asText()));
-    hasRetryDelay = answer.has("retry_delay_ms");
     schedule(answer);
-  }
-
-  /** Returns the delay for a nack, which is empty if the subscription has its own. */
-  Optional<Duration> retryDelay(int attempt) {
-    return hasRetryDelay
-        ? Optional.empty()
-        : Optional.of(cluster.subscriptions.backoff(subscription).after(attempt));
   }
 
   boolean holds(String lease) {

@@ -1,6 +1,5 @@
 package weir.client;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
 import static java.util.Objects.requireNonNull;
 
 import com.fasterxml.jackson.core.JsonGenerator;
@@ -9,7 +8,6 @@ import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.Arrays;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
@@ -83,19 +81,6 @@ public final class NewEvent {
 
   boolean hasAttribute(String key) {
     return attributes.containsKey(key);
-  }
-
-  boolean hasAttribute(String key, byte[] value) {
-    for (Object each : attributes.getOrDefault(key, List.of())) {
-      byte[] bytes =
-          each instanceof Map<?, ?> binary
-              ? (byte[]) binary.get("base64")
-              : ((String) each).getBytes(UTF_8);
-      if (Arrays.equals(bytes, value)) {
-        return true;
-      }
-    }
-    return false;
   }
 
   Optional<String> namespace() {

@@ -3,10 +3,8 @@ package weir.client;
 import com.fasterxml.jackson.databind.JsonNode;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
-import java.util.concurrent.ConcurrentHashMap;
 
-/** Creates and changes durable subscriptions, and remembers the retry delays that were given. */
+/** Creates and changes durable subscriptions. */
 final class Subscriptions {
   private static final List<String> COUNTS = List.of("attempts", "concurrency");
   private static final List<String> DURATIONS =
@@ -16,7 +14,6 @@ final class Subscriptions {
   private static final int UPDATE_TRIES = 5;
 
   private final Cluster cluster;
-  private final Map<String, Backoff> backoffs = new ConcurrentHashMap<>();
 
   Subscriptions(Cluster cluster) {
     this.cluster = cluster;
@@ -33,7 +30,6 @@ final class Subscriptions {
           ? new ConflictException(e.problem.put("detail", e.getMessage() + remedy))
           : e;
     }
-    remember(name, options);
     applyRate(name, options, present, false);
   }
 
@@ -46,7 +42,6 @@ final class Subscriptions {
         if (!changes.values().isEmpty()) {
           change(name, changes);
         }
-        remember(name, options);
         applyRate(name, options, present, true);
         return;
       } catch (NotFoundException e) {
@@ -59,15 +54,10 @@ final class Subscriptions {
 
   void change(String name, Parameters changes) {
     cluster.call(Request.toSubscription("PATCH", name, "", changes));
-    remember(name, changes);
   }
 
   JsonNode show(String name) {
     return cluster.call(Request.get("/subscriptions/" + Parameters.escape(name)));
-  }
-
-  Backoff backoff(String name) {
-    return backoffs.getOrDefault(name, Backoff.DEFAULT);
   }
 
   /** A definition has no rate, so the rate takes a request of its own. */
@@ -86,19 +76,11 @@ final class Subscriptions {
     }
   }
 
-  private void remember(String name, Parameters options) {
-    if (options.hasAny("retry_delay", "retry_delay_max")) {
-      backoffs.merge(name, Backoff.DEFAULT.with(options), (old, ignored) -> old.with(options));
-    }
-  }
-
   private JsonNode put(String name, Parameters options) {
-    boolean hasDelay = options.millis("retry_delay", 0) != 0; // the nodes' default is none
-    Parameters body = hasDelay ? options : options.without("retry_delay", "retry_delay_max");
-    return cluster.call(Request.toSubscription("PUT", name, "", body.without("rate")));
+    return cluster.call(Request.toSubscription("PUT", name, "", options.without("rate")));
   }
 
-  /** With the present settings, only the options that cannot be changed can still conflict. */
+  /** With the present settings and no delays, only the fixed options can still conflict. */
   private JsonNode putDespiteSettings(String name, Parameters options) {
     try {
       return put(name, options);
@@ -106,7 +88,8 @@ final class Subscriptions {
       if (!e.type().equals("exists")) {
         throw e;
       }
-      return put(name, options.withAll(settings(show(name))));
+      Parameters same = options.withAll(settings(show(name)));
+      return put(name, same.without("retry_delay", "retry_delay_max"));
     }
   }
 

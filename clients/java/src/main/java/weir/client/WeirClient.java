@@ -180,8 +180,7 @@ public final class WeirClient implements AutoCloseable {
   }
 
   /**
-   * Creates a durable subscription, unless it exists. If it has no retry delay, this client's
-   * workers use the delay in the options, or one second.
+   * Creates a durable subscription, unless it exists.
    *
    * @throws ConflictException if it exists with other options; see {@link
    *     SubscriptionOptions#update}

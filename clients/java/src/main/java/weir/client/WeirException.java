@@ -49,6 +49,10 @@ public class WeirException extends RuntimeException {
     };
   }
 
+  static WeirException needsUpgrade(ObjectNode problem, String text) {
+    return new WeirException(problem.put("type", "urn:weir:needs_upgrade").put("detail", text));
+  }
+
   /** Returns the HTTP status, or 0 if this is not a node's answer. */
   public int status() {
     return problem.path("status").asInt();

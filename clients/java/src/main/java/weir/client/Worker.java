@@ -91,7 +91,6 @@ public final class Worker implements Runnable, AutoCloseable {
   private final Consumer<Removal> onGone;
   private final Handler handler;
   private final Leases leases;
-  private final OwnReplies ownReplies;
   private final Search search;
   private final Cancellation cancellation = new Cancellation();
   private final AtomicReference<Thread> runner = new AtomicReference<>();
@@ -105,7 +104,6 @@ public final class Worker implements Runnable, AutoCloseable {
     idleMillis = options.idleMillis;
     onGone = options.onGone;
     leases = new Leases(cluster, options.subscription);
-    ownReplies = new OwnReplies(cluster, options.subscription);
     search = new Search(cluster, options.subscription, cancellation);
   }
 
@@ -176,7 +174,7 @@ public final class Worker implements Runnable, AutoCloseable {
         return;
       }
       for (JsonNode fields : answer.path("events")) {
-        var job = new Job(cluster, leases, ownReplies, fields);
+        var job = new Job(cluster, leases, fields);
         if (job.isHeld() && !isStopping()) {
           handle(job);
         }

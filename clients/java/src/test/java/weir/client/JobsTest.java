@@ -1,12 +1,9 @@
 package weir.client;
 
-import static java.nio.charset.StandardCharsets.UTF_8;
-import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.io.IOException;
 import java.time.Duration;
-import java.util.Base64;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
@@ -19,7 +16,6 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(120)
 class JobsTest {
   private final ExecutorService threads = Executors.newCachedThreadPool();
-  private final Warnings warnings = new Warnings();
   private final FakeNode node;
   private final WeirClient client;
 
@@ -33,48 +29,6 @@ class JobsTest {
     threads.shutdownNow();
     node.close();
     client.close();
-    warnings.close();
-  }
-
-  @Test
-  void replyHasTheIdThatTheProducerGot() throws Exception {
-    threads.submit(client.worker("s").build(job -> job.reply(NewEvent.text(""))));
-    deliver("{'timer':'7','correlation':'own'}");
-    storeReply("own");
-    node.expect("GET /subscriptions/s ").answer(200, "{'patterns':['/orders/*']}");
-    node.expect("/ack").answer(200, "{}");
-    deliver("{'timer':'0000000000000000000700001'}");
-    storeReply("0000000000000000000700001");
-    node.expect("/ack").answer(200, "{}");
-    deliver("{'timer':'7'}");
-    storeReply("9");
-    node.expect("/ack").answer(200, "{}");
-    deliver("{}");
-    storeReply("9");
-    node.expect("/ack").answer(200, "{}");
-    assertEquals(0, warnings.count("its own replies"));
-  }
-
-  @Test
-  void replyThatTheSubscriptionMatchesIsLoggedOnce() throws Exception {
-    threads.submit(client.worker("s").build(job -> job.reply(NewEvent.text(""))));
-    deliver("{}");
-    storeReply("9");
-    node.expect("GET /subscriptions/s ").answer(200, "{'patterns':['/orders/**']}");
-    node.expect("/ack").answer(200, "{}");
-    deliver("{}");
-    storeReply("9");
-    node.expect("/ack").answer(200, "{}");
-    assertEquals(1, warnings.count("its own replies"));
-  }
-
-  @Test
-  void unreadableSubscriptionDoesNotFailAReply() throws Exception {
-    threads.submit(client.worker("s").build(job -> job.reply(NewEvent.text(""))));
-    deliver("{}");
-    storeReply("9");
-    node.expect("GET /subscriptions/s ").answer(404, "{'type':'urn:weir:not_found'}");
-    node.expect("/ack").answer(200, "{}");
   }
 
   @Test
@@ -89,8 +43,8 @@ class JobsTest {
         };
     threads.submit(client.worker("s").timeLimit(Duration.ofMillis(20)).build(hung));
     try {
-      deliver("{}");
-      node.expect("/nack", "time limit of 20 ms", "\"delay\"").answer(200, "{}");
+      deliver();
+      node.expect("/nack", "time limit of 20 ms").answer(200, "{}");
       node.expect("/next");
       assertThrows(CancellationException.class, () -> late.get().reply(NewEvent.text("")));
       late.get().ack(); // it would wait for the node, if it sent anything
@@ -107,7 +61,7 @@ class JobsTest {
           job.ack();
         };
     threads.submit(client.worker("s").timeLimit(Duration.ofMillis(20)).build(handler));
-    deliver("{}");
+    deliver();
     node.expect("/nack", "time limit").answer(200, "{}");
     node.expect("/next");
   }
@@ -144,13 +98,8 @@ class JobsTest {
     running.get();
   }
 
-  private void deliver(String attributes) throws IOException {
-    String job = "{'id':'9','namespace':'/orders/1','lease':'L','attributes':" + attributes + "}";
+  private void deliver() throws IOException {
+    String job = "{'id':'9','namespace':'/orders/1','lease':'L'}";
     node.expect("/next").answer(200, "{'ack_wait_ms':900000,'events':[" + job + "]}");
-  }
-
-  private void storeReply(String correlation) throws IOException {
-    String encoded = Base64.getEncoder().encodeToString(correlation.getBytes(UTF_8));
-    node.expect("/events", "\"parent\":\"9\"", '"' + encoded + '"').answer(201, "{'id':'10'}");
   }
 }

@@ -33,8 +33,7 @@ import org.junit.jupiter.api.Timeout;
 @Timeout(120)
 class WeirClientTest {
   static final String JOBS =
-      "{'ack_wait_ms':900000,'retry_delay_ms':1,'events':"
-          + "[{'id':'1','lease':'L1'},{'id':'2','lease':'L2'}]}";
+      "{'ack_wait_ms':900000,'events':" + "[{'id':'1','lease':'L1'},{'id':'2','lease':'L2'}]}";
   private static final String DENIED = "{'type':'urn:weir:denied','detail':'no'}";
 
   private final ExecutorService threads = Executors.newCachedThreadPool();
@@ -288,17 +287,6 @@ class WeirClientTest {
         failure(UnknownOutcomeException.class, () -> client.produce("/a", NewEvent.text("")));
     node.expect().answer(200, "{'ok':true}");
     error.get();
-  }
-
-  @Test
-  void retryDelayOfZeroIsLeftOut() throws Exception {
-    var all = SubscriptionOptions.matching();
-    var atOnce = all.delivery(DeliveryOptions.empty().retryDelay(Duration.ZERO));
-    var subscribed = threads.submit(() -> client.subscribe("s", atOnce));
-    var call = node.expect();
-    assertFalse(call.text().contains("retry_delay"));
-    call.answer(201, "{}");
-    subscribed.get();
   }
 
   private <T extends Throwable> Future<T> failure(Class<T> type, Callable<?> call) {
