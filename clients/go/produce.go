@@ -137,9 +137,6 @@ func (c *Client) Produce(
 func (c *Client) ProduceBatch(
 	ctx context.Context, namespace string, events []NewEvent, options ...ProduceOption,
 ) (Produced, error) {
-	if len(events) == 0 {
-		return Produced{}, invalid("a batch needs at least one event")
-	}
 	o := collect(options)
 	body, err := appendEvents(nil, events, o.attributes, '\n')
 	if err != nil {
@@ -155,9 +152,6 @@ func (c *call) store(
 	attributes, err := o.attributes.pairs()
 	if err != nil {
 		return Produced{}, err
-	}
-	if o.local && o.key == "" {
-		return Produced{}, invalid("WithLocal needs WithKey")
 	}
 	r.method, r.path, r.key = http.MethodPost, "/events", o.key
 	if r.key == "" && (o.expect != "" || o.schedule != schedule{}) {

@@ -201,8 +201,9 @@ impl Produce {
     /// Returns whether the event may share a request.
     fn is_plain(&self) -> bool {
         let [only] = &*self.events else { return false };
+        let options = ["expect", "parent", "ttl", "delay", "at", "replicas", "local"];
         self.key.is_none()
-            && !self.request.has_any(&["expect", "parent", "ttl", "delay", "at", "replicas"])
+            && !self.request.has_any(&options)
             && (&only.namespace, &only.parent, only.ttl) == (&None, &None, None)
             && only.data.len() <= DATA_BYTES_MAX
             && self.namespace.starts_with('/')
@@ -211,7 +212,6 @@ impl Produce {
     fn encode(&mut self) -> Result<()> {
         self.request.add("namespace", &self.namespace);
         match &mut *mem::take(&mut self.events) {
-            [] => return Err(Error::invalid("a batch needs at least one event")),
             // The data of a single event needs no escaping.
             [only] if only.namespace.is_none() => {
                 only.attributes.inherit(&self.attributes);
@@ -237,9 +237,6 @@ impl Produce {
             return Err(mistake);
         }
         let is_local = self.request.has_any(&["local"]);
-        if is_local && self.key.is_none() {
-            return Err(Error::invalid("local needs a key"));
-        }
         let is_plain = self.is_plain();
         self.encode()?;
         let mut attempts = Attempts::new(&self.client);

@@ -14,7 +14,6 @@ defmodule Weir.Writer do
           Weir.result(Produced.t())
   def produce(config, namespace, events, opts, more \\ []) do
     opts = Keyword.validate!(opts, ~w(attributes parent expect key local ttl replicas delay at)a)
-    if opts[:local] && !opts[:key], do: raise(ArgumentError, ":local needs a :key")
     schedule = Codec.schedule(opts)
     # Without a key, a second attempt would conflict with the first, or set a second timer.
     key = opts[:key] || if(opts[:expect] || schedule != [], do: Codec.random_key())

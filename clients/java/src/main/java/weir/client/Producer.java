@@ -93,12 +93,6 @@ final class Producer {
   }
 
   private static Request encode(String namespace, List<NewEvent> events, ProduceOptions options) {
-    if (events.isEmpty()) {
-      throw new IllegalArgumentException("a batch needs at least one event");
-    }
-    if (options.query.hasAny("local") && options.key == null) {
-      throw new IllegalArgumentException("local needs a key");
-    }
     // Without a key, a retry would conflict with its own events, or set a second timer.
     boolean needsKey = options.query.hasAny("expect", "delay", "at");
     return request(
