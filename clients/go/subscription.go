@@ -169,8 +169,7 @@ func (w wireDelivery) changesTo(wanted Delivery) Delivery {
 	if milliseconds(wanted.AckWait) == w.AckWait {
 		wanted.AckWait = 0
 	}
-	hasDelay := wanted.RetryDelay > 0 || (wanted.RetryDelay == 0 && w.RetryDelay > 0)
-	if !hasDelay || milliseconds(wanted.RetryDelayMax) == w.RetryDelayMax {
+	if milliseconds(wanted.RetryDelayMax) == w.RetryDelayMax {
 		wanted.RetryDelayMax = 0
 	}
 	if milliseconds(wanted.RetryDelay) == w.RetryDelay { // NoDelay rounds to 0

@@ -46,14 +46,12 @@ impl Settings {
         let differs = |wanted: Option<Duration>, present: Option<Duration>| {
             wanted.filter(|&wanted| millis(wanted) != present.map_or(0, millis))
         };
-        let has_delay = self.retry_delay.or(present.retry_delay).is_some_and(|d| !d.is_zero());
         Self {
             attempts: self.attempts.filter(|_| self.attempts != present.attempts),
             ack_wait: differs(self.ack_wait, present.ack_wait),
             concurrency: self.concurrency.filter(|_| self.concurrency != present.concurrency),
             retry_delay: differs(self.retry_delay, present.retry_delay),
-            retry_delay_max: differs(self.retry_delay_max, present.retry_delay_max)
-                .filter(|_| has_delay),
+            retry_delay_max: differs(self.retry_delay_max, present.retry_delay_max),
         }
     }
 }

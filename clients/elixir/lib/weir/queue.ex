@@ -60,10 +60,10 @@ defmodule Weir.Queue do
     end
   end
 
-  # A PUT compares neither what a PATCH has set, nor the delays if one side has none.
+  # Even a PUT that succeeds does not compare the settings that a PATCH has changed.
   defp create_or_update(queue, opts, tries) do
     with {:ok, row} <- put_despite_settings(queue, opts),
-         changes = changes(Keyword.take(opts, @changeable), settings(row)),
+         changes = Keyword.take(opts, @changeable) -- settings(row),
          :ok <- if(changes == [], do: :ok, else: change(queue, changes)) do
       {:ok, row}
     else
@@ -85,15 +85,6 @@ defmodule Weir.Queue do
   defp settings(row) do
     for key <- @changeable,
         do: {key, row[if(key in @durations, do: "#{key}_ms", else: "#{key}")] || 0}
-  end
-
-  defp changes(given, present) do
-    delayed? = (given[:retry_delay] || present[:retry_delay]) > 0
-
-    for {key, value} <- given,
-        value != present[key],
-        delayed? or key != :retry_delay_max,
-        do: {key, value}
   end
 
   defp put(queue, opts), do: request(queue, "PUT", opts)

@@ -250,8 +250,8 @@ defmodule Weir.Subscription do
     if not state.subscribed?, do: send(state.subscriber, {:subscribed, self()})
     tell_gone(state, answer["gone"])
     held = Enum.map(events, & &1.lease)
-    state = %{state | subscribed?: true, request: nil, held: held, reach: answer["reach"]}
-    state = %{state | batch: held}
+    state = %{state | subscribed?: true, request: nil, held: held, batch: held}
+    state = %{state | reach: answer["reach"]}
 
     if events == [] do
       {:noreply, fetch(state)}

@@ -111,13 +111,6 @@ record Parameters(Map<String, Object> values) {
     return values.get(name) instanceof Number number ? number.longValue() : fallback;
   }
 
-  /** Returns a parameter that was given as a Duration. */
-  long millis(String name, long fallback) {
-    return values.get(name) instanceof String text
-        ? Long.parseLong(text.replace("ms", ""))
-        : fallback;
-  }
-
   String toQuery() {
     var query = new StringJoiner("&", "?", "").setEmptyValue("");
     values.forEach(

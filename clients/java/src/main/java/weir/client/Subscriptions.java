@@ -33,7 +33,7 @@ final class Subscriptions {
     applyRate(name, options, present, false);
   }
 
-  /** A PUT compares neither what a PATCH has set, nor the delays if one side has none. */
+  /** Even a PUT that succeeds does not compare the settings that a PATCH has changed. */
   void createOrUpdate(String name, Parameters options) {
     for (int tries = 1; ; tries++) {
       try {
@@ -112,7 +112,6 @@ final class Subscriptions {
         changes = changes.with(setting.getKey(), value);
       }
     }
-    boolean hasDelay = present.withAll(changes).millis("retry_delay", 0) != 0;
-    return hasDelay ? changes : changes.without("retry_delay_max");
+    return changes;
   }
 }
