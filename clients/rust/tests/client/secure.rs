@@ -115,6 +115,8 @@ async fn a_connection_that_was_closed_while_idle_leaves_no_doubt() -> Outcome {
     stream.sock.set_nodelay(true)?;
     stream.conn.send_close_notify();
     stream.flush()?;
+    // Blocks the runtime until the connection counts as idle. A fresh one is used without a look.
+    std::thread::sleep(Duration::from_millis(1));
     node.serve(client.produce("/a", "")).await?;
     Ok(())
 }
