@@ -70,8 +70,8 @@ def leaves_the_delay_of_a_failed_job_to_the_node(folder: str, package: str) -> N
         began = time.monotonic()
         expect_equal(work(client, "a", fail=1, stop_after=2), [("1", 1), ("1", 2)])
         expect(time.monotonic() - began >= 0.99, "the second attempt came at once")
-        [nack] = [each for each in front.requests if each.target.endswith("/nack")]
-    expect(b"delay" not in nack.body, "the package has chosen a delay", nack)
+        [nack] = [each for each in front.requests if "/nack" in each.target]
+    expect("delay" not in nack.target + nack.body.decode(), "the package chose a delay", nack)
 
 
 @scenario

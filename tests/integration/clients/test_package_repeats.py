@@ -477,6 +477,7 @@ def a_local_key_needs_only_one_node(folder: str) -> None:
             expect_equal(results[1]["id"], ids.setdefault(package, results[0]["id"]), "the id")
             expect_one_produce(line.attempts[2:4], 2)
             client.send("produce", namespace="/no", data="no key", local=True).take("error")
+            client.send("produce_batch", namespace="/no", data=[]).take("error")
             client.send("produce", **event, expect=0).take("error")
         cluster.proxy.rejoin()
         cluster.wait_equal()

@@ -204,7 +204,7 @@ defmodule Adapter do
   end
 
   defp work(subscription, args, [job | jobs], count) do
-    say(%{item: item(job)})
+    say(%{item: %{id: job.id, text: job.data, attempt: job.attempt}})
     if args[:hold], do: IO.read(:line)
     reply = args[:reply] && Weir.reply(subscription, job, String.upcase(job.data))
 
