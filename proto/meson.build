@@ -84,6 +84,7 @@ model_sources = files(
   'model/subscriptions/subscription_definition.c',
   'model/subscriptions/subscription_event.c',
   'model/subscriptions/subscription_fold.c',
+  'model/subscriptions/subscription_rights.c',
   'model/subscriptions/subscription_row.c',
   'model/subscriptions/tuning.c',
 )

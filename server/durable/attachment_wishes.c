@@ -1,36 +1,19 @@
 // Whether a client may have what it asks of durable subscriptions: that it makes sense, and that it
 // has the right to read all that the subscription wants.
 
-#include "proto/model/access/rights.h"
+#include "proto/model/subscriptions/subscription_rights.h"
 #include "server/durable/attachments_state.h"
 #include "server/session/access/access.h"
 
-// `weir subscriptions replay NAME` keeps its progress in the subscription NAME.replay.
-static bool is_replay(struct bytes name)
+static bool find_definition(void *groups, struct bytes name,
+                            struct subscription_definition *definition_out)
 {
-    const struct bytes suffix = bytes_of_text(".replay");
-    return name.length >= suffix.length &&
-           bytes_equal(bytes_of(name.data + name.length - suffix.length, suffix.length), suffix);
-}
-
-// Whether the entry names the parked events of one subscription that the rights cover. An earlier
-// subscription of that name may have parked other events, so each delivery is checked too.
-static bool covers_parked(const struct attachments *attachments, const struct rights_list *consume,
-                          const struct filter_entry *entry)
-{
-    size_t prefix = sizeof PARKED_NAMESPACE - 1;
-    if (!namespace_is_parked(entry->text) ||
-        !(entry->is_exact || rights_entry(entry->text).is_exact)) {
-        return false;
-    }
-    const struct durable *durable = durable_find(
-        attachments->groups, bytes_of(entry->text.data + prefix, entry->text.length - prefix));
+    const struct durable *durable = durable_find(groups, name);
     if (!durable || event_id_is_none(subscription_fold_generation(durable->fold))) {
         return false;
     }
-    struct subscription_definition parking;
-    subscription_fold_definition(durable->fold, &parking);
-    return rights_cover_filter(consume, parking.entries, parking.entries_count);
+    subscription_fold_definition(durable->fold, definition_out);
+    return true;
 }
 
 static bool may_have(const struct attachments *attachments, struct bytes name, struct bytes rights,
@@ -43,18 +26,8 @@ static bool may_have(const struct attachments *attachments, struct bytes name, s
     if (rights_decode(&rights, &held)) {
         return false;
     }
-    if (held.is_admin ||
-        rights_cover_filter(&held.consume, definition->entries, definition->entries_count)) {
-        return true;
-    }
-    for (uint32_t i = 0; i < definition->entries_count; i++) {
-        const struct filter_entry *entry = &definition->entries[i];
-        if (!rights_cover_entry(&held.consume, entry) &&
-            !covers_parked(attachments, &held.consume, entry)) {
-            return false;
-        }
-    }
-    return definition->entries_count > 0 && !is_replay(name);
+    const struct subscription_finder others = {find_definition, attachments->groups};
+    return held.is_admin || subscription_rights_cover(&held.consume, name, definition, others);
 }
 
 enum wire_error check_rights(const struct attachments *attachments, struct bytes name,
@@ -74,7 +47,7 @@ enum wire_error check_rights(const struct attachments *attachments, struct bytes
     for (uint32_t i = 0; i < definition->entries_count; i++) {
         if (namespace_is_parked(definition->entries[i].text)) {
             reason_set(reason, 0, "%s",
-                       is_replay(name)
+                       subscription_name_is_replay(name)
                            ? "only administrators may replay parked events: use a token that was "
                              "made with --admin"
                            : "a token may subscribe to " PARKED_NAMESPACE

@@ -1,5 +1,5 @@
-// The lock is held only to find or exchange a filter. Filters are immutable and counted, so they
-// are compiled and matched outside of it.
+// Filters are immutable and counted, so they are compiled and matched outside of the lock. The
+// token's rights are checked under it, but only for a reply that would be refused.
 
 #include "server/session/reply_guard.h"
 
@@ -8,9 +8,8 @@
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
-#include "proto/model/access/rights.h"
 #include "proto/model/subscriptions/job_reply.h"
-#include "proto/model/subscriptions/subscription_event.h"
+#include "proto/model/subscriptions/subscription_rights.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -53,13 +52,16 @@ void reply_guard_publish(struct reply_guard *guard, struct guarded_filter *entry
     const struct filter_conditions conditions = {.attributes = definition->attributes,
                                                  .attributes_count = definition->attributes_count};
     struct filter *filter;
+    struct buffer encoded = {0};
     struct reason ignored;
-    if (filter_new_with(definition->entries, definition->entries_count, &conditions, &filter,
+    if (subscription_definition_encode(definition, &encoded) ||
+        filter_new_with(definition->entries, definition->entries_count, &conditions, &filter,
                         &ignored)) {
+        buffer_deinit(&encoded);
         reply_guard_withdraw(entry);
         return;
     }
-    struct filter *before = entry->filter;
+    struct guarded_filter before = *entry;
     pthread_mutex_lock(&guard->lock);
     if (!entry->guard) {
         hash_table_insert(&guard->filters, &entry->by_name, hash64_keyed(name, guard->seed));
@@ -67,9 +69,11 @@ void reply_guard_publish(struct reply_guard *guard, struct guarded_filter *entry
     entry->guard = guard;
     entry->name = name;
     entry->filter = filter;
+    entry->definition = encoded;
     entry->is_numbered = definition->is_numbered;
     pthread_mutex_unlock(&guard->lock);
-    filter_unref(before);
+    filter_unref(before.filter);
+    buffer_deinit(&before.definition);
 }
 
 void reply_guard_withdraw(struct guarded_filter *entry)
@@ -82,60 +86,58 @@ void reply_guard_withdraw(struct guarded_filter *entry)
     hash_table_remove(&guard->filters, &entry->by_name);
     pthread_mutex_unlock(&guard->lock);
     filter_unref(entry->filter);
+    buffer_deinit(&entry->definition);
     *entry = (struct guarded_filter){0};
 }
 
 // --- Any loop ----------------------------------------------------------------------------------
 
+// Call it under the lock. NULL: the subscription is not known.
+static const struct guarded_filter *find_entry(struct reply_guard *guard, struct bytes name)
+{
+    for (struct hash_node *node = hash_table_find(&guard->filters, hash64_keyed(name, guard->seed));
+         node; node = hash_table_find_next(node)) {
+        const struct guarded_filter *entry = container_of(node, struct guarded_filter, by_name);
+        if (bytes_equal(entry->name, name)) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
 // Returns a reference to the subscription's filter. NULL: the subscription is not known, or it
 // wants numbered events and `are_numbered` is false.
 static struct filter *find_filter(struct reply_guard *guard, struct bytes name, bool are_numbered)
 {
-    const uint64_t hash = hash64_keyed(name, guard->seed);
-    struct filter *found = NULL;
     pthread_mutex_lock(&guard->lock);
-    for (struct hash_node *node = hash_table_find(&guard->filters, hash); node && !found;
-         node = hash_table_find_next(node)) {
-        const struct guarded_filter *entry = container_of(node, struct guarded_filter, by_name);
-        if (bytes_equal(entry->name, name) && (are_numbered || !entry->is_numbered)) {
-            found = filter_ref(entry->filter);
-        }
-    }
+    const struct guarded_filter *entry = find_entry(guard, name);
+    struct filter *found =
+        entry && (are_numbered || !entry->is_numbered) ? filter_ref(entry->filter) : NULL;
     pthread_mutex_unlock(&guard->lock);
     return found;
 }
 
-// Whether the glob names the parked events of a subscription that the rights cover.
-static bool covers_parked(struct reply_guard *guard, const struct rights_list *consume,
-                          const struct glob *glob)
+// Call it under the lock, and use the definition only there.
+static bool find_definition(void *guard, struct bytes name,
+                            struct subscription_definition *definition_out)
 {
-    const size_t prefix = sizeof PARKED_NAMESPACE - 1;
-    bool is_exact;
-    const struct bytes space = glob_prefix(glob, &is_exact);
-    if (!is_exact || !namespace_is_parked(space)) {
-        return false;
-    }
-    struct filter *parking =
-        find_filter(guard, bytes_of(space.data + prefix, space.length - prefix), true);
-    bool is_covered = parking != NULL;
-    for (size_t i = 0; is_covered && i < filter_globs_count(parking); i++) {
-        is_covered = rights_cover_glob(consume, filter_glob(parking, i));
-    }
-    filter_unref(parking);
-    return is_covered;
+    const struct guarded_filter *entry = find_entry(guard, name);
+    struct bytes encoded = entry ? buffer_bytes(&entry->definition) : (struct bytes){0};
+    return entry && subscription_definition_decode(&encoded, definition_out) == 0;
 }
 
-static bool may_consume(struct reply_guard *guard, const struct rights *rights,
-                        const struct filter *filter)
+static bool may_consume(struct reply_guard *guard, const struct rights *rights, struct bytes name)
 {
-    for (size_t i = 0; rights && i < filter_globs_count(filter); i++) {
-        const struct glob *glob = filter_glob(filter, i);
-        if (!rights_cover_glob(&rights->consume, glob) &&
-            !covers_parked(guard, &rights->consume, glob)) {
-            return false;
-        }
+    if (!rights) {
+        return true;
     }
-    return true;
+    const struct subscription_finder others = {find_definition, guard};
+    struct subscription_definition definition;
+    pthread_mutex_lock(&guard->lock);
+    bool is_covered = find_definition(guard, name, &definition) &&
+                      subscription_rights_cover(&rights->consume, name, &definition, others);
+    pthread_mutex_unlock(&guard->lock);
+    return is_covered;
 }
 
 static bool find_delivered(const struct filter *filter, struct bytes events,
@@ -160,8 +162,8 @@ int reply_guard_check(const struct session *session, struct bytes subscription, 
     struct reply_guard *guard = session->service->node->reply_guard;
     struct filter *filter = find_filter(guard, subscription, are_numbered);
     struct event reply;
-    bool is_loop = filter && may_consume(guard, session->rights, filter) &&
-                   find_delivered(filter, events, &reply);
+    bool is_loop = filter && find_delivered(filter, events, &reply) &&
+                   may_consume(guard, session->rights, subscription);
     filter_unref(filter);
     if (!is_loop) {
         return 0;

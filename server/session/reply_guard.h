@@ -15,7 +15,8 @@ struct guarded_filter {
     struct hash_node by_name;
     struct bytes name;
     struct filter *filter;
-    bool is_numbered; // only numbered events match
+    struct buffer definition; // encoded; it decides who may consume the subscription
+    bool is_numbered;         // only numbered events match
 };
 
 struct reply_guard *reply_guard_new(uint64_t seed); // NULL: no memory

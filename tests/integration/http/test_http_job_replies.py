@@ -173,10 +173,13 @@ def a_token_learns_nothing_of_a_subscription_that_it_may_not_consume(folder: str
     create(server, "wide", namespace=["/in/**", "/secret"])
     for name in "s", "wide":
         create(server, f"after-{name}", namespace=["/in/**", f"/$weir/parked/{name}"])
+    create(server, "s.replay", namespace=["/in/**", "/$weir/parked/s"])
+    create(server, "escaped", namespace=["/in/**", "/$weir/parked/\\s"])
+    create(server, "all")
     server.weir("access", "on")
     for who, headers in tokens.items():
-        for name in "s", "wide", "after-s", "after-wide":
-            may_consume = who == "admin" or (who == "worker" and "wide" not in name)
+        for name in "s", "wide", "after-s", "after-wide", "s.replay", "escaped", "all":
+            may_consume = who == "admin" or (who == "worker" and name in ("s", "after-s"))
             post(server, f"/subscriptions/{name}/next", b"", headers, 200 if may_consume else 403)
             target = f"/events/in/reply?subscription={name}"
             post(server, target, "x", headers, 400 if may_consume else 201)
