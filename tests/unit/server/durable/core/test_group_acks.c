@@ -441,13 +441,20 @@ START_TEST(the_default_backoff_begins_at_a_second)
 }
 END_TEST
 
-START_TEST(a_redis_group_has_no_default_backoff)
+START_TEST(a_redis_group_pauses_only_after_ten_failures)
 {
     fixture.definition.backoff = (struct retry_backoff){0};
     fixture.definition.is_numbered = true;
+    fixture.definition.attempts = 0;
     hand_out_one();
-    nack(&fixture, 1, 1, 1, 1, 0, "");
-    ck_assert_str_eq(group_does(&fixture), "1<1.1#2");
+    for (int failures = 1; failures <= 10; failures++) {
+        nack(&fixture, 1, 1, 1, 1, 0, "");
+        ck_assert_ptr_nonnull(strstr(group_does(&fixture), "1<1.1#"));
+    }
+    for (int64_t pause_ms = 1000; pause_ms <= 2000; pause_ms *= 2) {
+        nack(&fixture, 1, 1, 1, 1, 0, "");
+        expect_after(pause_ms, "1<1.1#1");
+    }
 }
 END_TEST
 
@@ -524,7 +531,7 @@ int main(void)
         an_event_that_was_claimed_out_of_turn_returns_to_its_place_in_its_key,
         the_backoff_doubles_up_to_its_maximum,
         the_default_backoff_begins_at_a_second,
-        a_redis_group_has_no_default_backoff,
+        a_redis_group_pauses_only_after_ten_failures,
         silence_that_counts_as_a_failure_gets_the_backoff,
         a_longer_ack_wait_applies_to_events_in_flight,
         a_shorter_ack_wait_applies_only_to_later_consumers,
