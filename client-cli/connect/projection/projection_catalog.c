@@ -9,7 +9,6 @@ struct catalog {
     const char *referrer;  // $2 has all tables
     const char *obstacles; // likewise
     const char *columns;
-    const char *defaults;
     const char *locks;    // $1 has all tables
     const char *drops;    // likewise
     const char *restarts; // $2 has all tables, $3 `setup`, and $4 the record
@@ -38,10 +37,6 @@ static const struct catalog sqlite_catalog = {
                "FROM (SELECT name FROM sqlite_master WHERE type = 'table' "
                "AND name = " BARE_NAME " COLLATE NOCASE) m, pragma_table_xinfo(m.name) c "
                "ORDER BY c.cid",
-    .defaults = "SELECT 'the default ' || c.dflt_value || ' of ' || m.name || '.' || c.name "
-                "FROM (SELECT name FROM sqlite_master WHERE type = 'table' "
-                "AND name = " BARE_NAME " COLLATE NOCASE) m, pragma_table_xinfo(m.name) c "
-                "WHERE c.dflt_value IS NOT NULL",
     .drops = "SELECT printf('DROP %s \"%w\";', type, name) FROM sqlite_master "
              "WHERE type IN ('table', 'view') AND " IS_LISTED("name", "$1") " ORDER BY rowid DESC",
     .restarts = "SELECT 'DELETE FROM sqlite_sequence WHERE name = ' || quote(name) "
@@ -111,10 +106,6 @@ static const struct catalog postgres_catalog = {
                "format_type(atttypid, atttypmod)) FROM pg_attribute JOIN pg_class c "
                "ON c.oid = attrelid WHERE attrelid = to_regclass($1) AND relkind IN ('r', 'p') "
                "AND attnum > 0 AND NOT attisdropped ORDER BY attnum",
-    .defaults = "SELECT format('the default %s of %s.%I', value, relname, attname) "
-                "FROM pg_attrdef JOIN pg_class c ON c.oid = adrelid JOIN pg_attribute "
-                "ON attrelid = adrelid AND attnum = adnum, pg_get_expr(adbin, adrelid) value "
-                "WHERE adrelid = to_regclass($1) AND value NOT LIKE 'nextval(%'",
     .locks = "SELECT 'LOCK TABLE ' || " ALL_TABLES,
     .drops = "WITH RECURSIVE v(id, depth) AS (SELECT id, 0 FROM " LISTED_IDS " own "
              "UNION SELECT ev_class, depth + 1 FROM v, " VIEWS_AND_SOURCES
@@ -146,16 +137,6 @@ static enum run_outcome list_for(struct projection *projection, const char *sql,
                                  struct buffer *lines)
 {
     return sql ? projection_query_lines(projection, sql, TEXTS(table), lines) : RUN_OK;
-}
-
-static enum run_outcome list_all(struct projection *projection, const char *sql,
-                                 struct buffer *lines)
-{
-    enum run_outcome outcome = RUN_OK;
-    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
-        outcome = list_for(projection, sql, projection->file.tables[i], lines);
-    }
-    return outcome;
 }
 
 enum run_outcome catalog_find_table(struct projection *projection, const char *table,
@@ -225,12 +206,11 @@ enum run_outcome catalog_list_columns_of(struct projection *projection, const ch
 
 enum run_outcome catalog_list_columns(struct projection *projection, struct buffer *lines)
 {
-    return list_all(projection, catalog_of(projection)->columns, lines);
-}
-
-enum run_outcome catalog_list_defaults(struct projection *projection, struct buffer *lines)
-{
-    return list_all(projection, catalog_of(projection)->defaults, lines);
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        outcome = catalog_list_columns_of(projection, projection->file.tables[i], lines);
+    }
+    return outcome;
 }
 
 static enum run_outcome list_together(struct projection *projection, const char *sql,

@@ -44,9 +44,6 @@ enum run_outcome catalog_list_columns(struct projection *projection, struct buff
 enum run_outcome catalog_list_columns_of(struct projection *projection, const char *table,
                                          struct buffer *lines);
 
-// Describes the defaults of these columns, apart from sequences.
-enum run_outcome catalog_list_defaults(struct projection *projection, struct buffer *lines);
-
 // The reasons not to drop this table: publications, row security, and views, partitions and the
 // like that need it and are outside `tables`.
 enum run_outcome catalog_list_obstacles(struct projection *projection, const char *table,

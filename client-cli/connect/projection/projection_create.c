@@ -43,7 +43,7 @@ static enum run_outcome check_all_droppable(struct projection *projection)
     return outcome;
 }
 
-enum run_outcome projection_drop_tables(struct projection *projection)
+static enum run_outcome drop_tables(struct projection *projection)
 {
     LINES drops = {0};
     enum run_outcome outcome = catalog_list_drops(projection, &drops);
@@ -66,7 +66,7 @@ static enum run_outcome lock_and_drop(struct projection *projection)
         (outcome = check_all_droppable(projection)) != RUN_OK) {
         return outcome;
     }
-    if ((outcome = projection_drop_tables(projection)) == RUN_STOP) {
+    if ((outcome = drop_tables(projection)) == RUN_STOP) {
         return run_fail(projection->run, RUN_STOP, "%s. " MIGRATE_ADVICE, projection->run->failure);
     }
     return outcome;

@@ -92,42 +92,34 @@ enum run_outcome record_load(struct projection *projection)
         TEXTS(projection->options->name), &projection->record);
 }
 
-static enum run_outcome describe_file(struct projection *projection, enum record_cause cause,
-                                      const struct buffer *objects, struct buffer *lines)
+// `objects` is NULL unless `setup` has just run.
+static enum run_outcome describe_file(struct projection *projection, const struct buffer *objects,
+                                      struct buffer *lines)
 {
     struct connect_run *run = projection->run;
     const struct buffer *old = &projection->record;
     LINES made = {0};
     enum run_outcome outcome = catalog_list_columns(projection, &made);
-    uint64_t columns = hash_columns(&made);
     if (outcome != RUN_OK ||
-        (outcome = lines_add(run, lines, "columns %016" PRIx64, columns)) != RUN_OK ||
-        (outcome = list_types(projection, lines)) != RUN_OK) {
+        (outcome = lines_add(run, lines, "columns %016" PRIx64, hash_columns(&made))) != RUN_OK ||
+        (outcome = list_types(projection, lines)) != RUN_OK ||
+        (outcome = lines_add(run, lines, "setup %016" PRIx64, hash_setup(projection))) != RUN_OK) {
         return outcome;
     }
-    // If no column has changed, nobody may have applied the new setup. The next rebuild checks
-    // that.
-    outcome = cause == RECORD_ACCEPTED && has_hash(projection, "columns ", columns)
-                  ? copy_lines(run, old, "setup ", "", lines)
-                  : lines_add(run, lines, "setup %016" PRIx64, hash_setup(projection));
-    if (outcome == RUN_OK) {
-        outcome = copy_lines(run, objects, "", "", &made);
-    }
-    if (outcome != RUN_OK) {
-        return outcome;
-    }
-    if (cause != RECORD_CREATED && old->length > 0) {
+    if (!objects && old->length > 0) {
         return copy_lines(run, old, "made ", "", lines);
+    }
+    if (objects && (outcome = copy_lines(run, objects, "", "", &made)) != RUN_OK) {
+        return outcome;
     }
     return projection_has_setup(projection) ? copy_lines(run, &made, "", "made ", lines) : RUN_OK;
 }
 
-static enum run_outcome store_lines(struct projection *projection, enum record_cause cause,
-                                    const struct buffer *objects)
+static enum run_outcome store_lines(struct projection *projection, const struct buffer *objects)
 {
     const char *name = projection->options->name;
     LINES lines = {0};
-    enum run_outcome outcome = describe_file(projection, cause, objects, &lines);
+    enum run_outcome outcome = describe_file(projection, objects, &lines);
     if (outcome == RUN_OK) {
         outcome = projection_query_word(projection, "DELETE FROM weir_definitions WHERE name = $1",
                                         TEXTS(name), NULL);
@@ -146,14 +138,14 @@ static enum run_outcome store_lines(struct projection *projection, enum record_c
     return outcome;
 }
 
-enum run_outcome record_store(struct projection *projection, enum record_cause cause)
+enum run_outcome record_store(struct projection *projection)
 {
-    return store_lines(projection, cause, &(struct buffer){0});
+    return store_lines(projection, NULL);
 }
 
 enum run_outcome record_store_created(struct projection *projection, const struct buffer *objects)
 {
-    return store_lines(projection, RECORD_CREATED, objects);
+    return store_lines(projection, objects);
 }
 
 enum run_outcome record_find_other_columns(struct projection *projection, bool *are_found_out)

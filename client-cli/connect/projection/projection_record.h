@@ -7,16 +7,10 @@
 // Fills projection->record.
 enum run_outcome record_load(struct projection *projection);
 
-enum record_cause {
-    RECORD_CREATED,  // `setup` has just run
-    RECORD_REFILLED, // the tables stay, and get other rows
-    RECORD_ACCEPTED, // the tables and their rows stay, with another file
-};
-
 // Replaces the stored record, in the open transaction. The loaded one stays.
-enum run_outcome record_store(struct projection *projection, enum record_cause cause);
+enum run_outcome record_store(struct projection *projection);
 
-// Likewise for RECORD_CREATED. `objects` describes the types and sequences of `setup`.
+// Likewise when `setup` has just run. `objects` describes its types and sequences.
 enum run_outcome record_store_created(struct projection *projection, const struct buffer *objects);
 
 // Sets whether the tables have other columns than the record. An empty record has no others.

@@ -134,12 +134,6 @@ bool setup_step_is_seed(const struct projection_step *step)
     return begins_with(step, "INSERT UPDATE DELETE REPLACE WITH");
 }
 
-bool setup_step_is_table(const struct projection_step *step)
-{
-    return step->statement.created.length > 0 && creates_kind(step, "TABLE VIRTUAL") &&
-           !creates_rows(step);
-}
-
 bool setup_drops(const struct projection_steps *setup, const char *kind)
 {
     for (size_t i = 0; i < setup->count; i++) {

@@ -22,9 +22,6 @@ const char *setup_step_missing_clause(const struct projection_step *step);
 // Whether the statement only writes rows.
 bool setup_step_is_seed(const struct projection_step *step);
 
-// Whether the statement creates an empty table.
-bool setup_step_is_table(const struct projection_step *step);
-
 // Whether a statement drops objects of this kind, or a whole schema.
 bool setup_drops(const struct projection_steps *setup, const char *kind);
 

@@ -428,7 +428,7 @@ static enum run_outcome begin_keeping(struct projection *projection)
     bool is_rebuilding = projection->run->is_rebuilding;
     enum run_outcome outcome = is_rebuilding ? plan_removal(projection) : RUN_OK;
     if (outcome != RUN_OK || (outcome = claim_tables(projection)) != RUN_OK ||
-        (outcome = record_store(projection, RECORD_REFILLED)) != RUN_OK || !is_rebuilding ||
+        (outcome = record_store(projection)) != RUN_OK || !is_rebuilding ||
         (outcome = empty_tables(projection)) != RUN_OK ||
         (outcome = begin_shadows(projection)) != RUN_OK) {
         return outcome;
@@ -436,81 +436,7 @@ static enum run_outcome begin_keeping(struct projection *projection)
     return run_seeds(projection);
 }
 
-// --- Deciding whether the tables still fit `setup` ---
-
-static enum run_outcome list_definitions(struct projection *projection, struct buffer *lines)
-{
-    enum run_outcome outcome = catalog_list_columns(projection, lines);
-    return outcome == RUN_OK ? catalog_list_defaults(projection, lines) : outcome;
-}
-
-// In PostgreSQL, temporary tables hide the real ones, so no reader waits. The caller rolls back.
-static enum run_outcome try_setup(struct projection *projection)
-{
-    enum run_outcome outcome = RUN_OK;
-    if (projection_is_sqlite(projection)) {
-        outcome = projection_drop_tables(projection);
-    } else {
-        outcome = projection_execute(projection, "SELECT set_config('search_path', 'pg_temp,' || "
-                                                 "current_setting('search_path'), true)");
-    }
-    for (size_t i = 0; outcome == RUN_OK && i < projection->file.setup.count; i++) {
-        const struct projection_step *step = &projection->file.setup.list[i];
-        if (setup_step_is_table(step)) {
-            outcome = projection_execute(projection, "%s", step->statement.sql);
-        }
-    }
-    return outcome;
-}
-
-// Lists the columns and defaults that `setup` creates. If the trial fails, it lists none.
-static enum run_outcome list_wanted(struct projection *projection, struct buffer *wanted)
-{
-    enum run_outcome outcome = projection_execute(projection, "SAVEPOINT weir_trial");
-    if (outcome == RUN_OK && (outcome = try_setup(projection)) == RUN_OK) {
-        outcome = list_definitions(projection, wanted);
-    }
-    if (outcome == RUN_STOP || outcome == RUN_MISFIT) {
-        run_say(projection->run, "warning: cannot compare the columns with 'setup': %s",
-                projection->run->failure);
-    } else if (outcome != RUN_OK) {
-        return outcome;
-    }
-    return projection_execute(projection, "ROLLBACK TO weir_trial; RELEASE weir_trial");
-}
-
-// A column of another type or default would silently change the rebuilt rows. ALTER in `setup` is
-// not tried, and may be the reason for a difference, so --yes goes on.
-static enum run_outcome check_accepted_setup(struct projection *projection)
-{
-    struct connect_run *run = projection->run;
-    LINES present = {0};
-    LINES wanted = {0};
-    enum run_outcome outcome = list_definitions(projection, &present);
-    if (outcome != RUN_OK || (outcome = list_wanted(projection, &wanted)) != RUN_OK) {
-        return outcome;
-    }
-    bool differs = false;
-    struct bytes line;
-    for (struct bytes rest = buffer_bytes(&wanted); lines_take(&rest, &line);) {
-        if (!lines_have(&present, "", line)) {
-            differs = true;
-            run_say(run, "'setup' has %.*s, but the table does not", (int)line.length,
-                    (const char *)line.data);
-        }
-    }
-    if (differs && !projection->options->is_sure) {
-        return run_fail(
-            run, RUN_STOP,
-            "--accept-changes does not run 'setup', so alter the tables first, or " DROP_ADVICE
-            ". To fill them as they are, add --yes");
-    }
-    if (record_has_other_setup(projection)) {
-        run_say(run, "'setup' has changed, but was not run. The tables keep their own columns, "
-                     "constraints and indexes");
-    }
-    return RUN_OK;
-}
+// --- Deciding whether the tables can be kept ---
 
 // Returns what has changed since the record was stored, or NULL.
 static const char *name_change(const struct projection *projection, bool is_same_file,
@@ -525,7 +451,8 @@ static const char *name_change(const struct projection *projection, bool is_same
     return has_other_columns ? "the columns have changed" : NULL;
 }
 
-// The position has the same file as soon as --accept-changes has accepted its `setup`.
+// In version 1.3.0, --accept-changes could store the new file in the position, but not in the
+// record.
 static enum run_outcome check_keepable(struct projection *projection, bool is_same_file)
 {
     struct connect_run *run = projection->run;
@@ -546,10 +473,11 @@ static enum run_outcome check_keepable(struct projection *projection, bool is_sa
                         "--accept-changes; or " DROP_ADVICE,
                         change);
     }
-    bool needs_check = change || record_has_other_setup(projection);
-    return outcome == RUN_OK && needs_check && projection->options->file
-               ? check_accepted_setup(projection)
-               : outcome;
+    if (outcome == RUN_OK && record_has_other_setup(projection)) {
+        run_say(run, "'setup' has changed, but was not run. The tables keep their own columns, "
+                     "constraints and indexes");
+    }
+    return outcome;
 }
 
 // --- Transactions ---
@@ -615,5 +543,5 @@ enum run_outcome projection_tables_accept(struct projection *projection)
                 "table out of 'tables'",
                 (int)line.length, (const char *)line.data);
     }
-    return record_store(projection, RECORD_ACCEPTED);
+    return record_store(projection);
 }

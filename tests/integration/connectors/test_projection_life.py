@@ -204,18 +204,14 @@ def a_table_of_a_migration_is_refilled_but_never_dropped(shop: Shop) -> None:
 
 
 @in_both
-def an_accepted_setup_needs_no_second_acceptance_if_it_fits(shop: Shop) -> None:
+def an_accepted_setup_needs_no_second_acceptance(shop: Shop) -> None:
     shop.move(ann=5)
     shop.project()
-    shop.write(FILE.replace("bigint", "numeric"))
-    shop.project("--accept-changes")
-    shop.project("--rebuild", status=FAILED, says=("the column balances.cents numeric",))
     index = "CREATE INDEX rich ON balances (cents)"
     shop.sql(index)
     indexed = FILE.replace("events:", f"  {index}\nevents:")
     shop.write(indexed)
     shop.project("--accept-changes")
-    shop.project("--rebuild")
     shop.write(indexed.replace(":data.cents", "2 * :data.cents"))
     shop.project("--rebuild")
     expect_equal(shop.rows(), ["ann 10"])
@@ -405,18 +401,17 @@ def a_rebuild_names_the_tables_that_it_would_fill_twice(shop: Shop) -> None:
 
 
 @in_both
-def a_rebuild_accepts_only_a_setup_that_fits_the_columns(shop: Shop) -> None:
+def a_rebuild_accepts_a_setup_without_running_it(shop: Shop) -> None:
     both = "--accept-changes", "--rebuild"
     shop.move(ann=1)
     shop.project()
     before = shop.state()
-    shop.write(FILE.replace("bigint NOT NULL", "numeric NOT NULL DEFAULT 7"))
-    differences = "the column balances.cents numeric", "the default 7 of balances.cents"
-    shop.project(*both, status=FAILED, says=differences)
+    shop.write(WITH_NAMES)
+    shop.project(*both, status=FAILED, says=("alter the tables first",))
     expect_equal(shop.state(), before)
     shop.write(FILE.replace("NOT NULL)", "NOT NULL, name text DEFAULT 'x')"))
     shop.sql("ALTER TABLE balances ADD name text DEFAULT 'x';\nCREATE INDEX i ON balances (name)")
-    expect("warning" not in shop.project(*both, says=("was not run",)), "the trial failed")
+    shop.project(*both, says=("was not run",))
     expect_equal(shop.sql("SELECT * FROM balances;\nDROP INDEX i"), [["ann", "1", "x"]])
 
 

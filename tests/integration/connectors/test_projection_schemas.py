@@ -349,7 +349,7 @@ def check_rule(project: Project) -> None:
     project.write(", more text")
     rebuild("--yes", refusal="'setup' has changed")
     project.migrate("ALTER TABLE notes ADD more text")
-    rebuild("--accept-changes", "--yes")
+    rebuild("--accept-changes")
     first[2] = first[2] if schema.refusal else []
     rebuild("--drop", "--yes", refusal=schema.refusal)
 
