@@ -1,6 +1,8 @@
 // A subscriber must lose the old rows, or it gets the new ones on top. DELETE usually does that,
-// and blocks no reader. But PostgreSQL cannot publish it for a table without a key, and a
-// publication may leave it out. Such a table is truncated instead, just before its new rows arrive.
+// and blocks no reader. TRUNCATE would also remove the subscriber's rows from other publishers, and
+// stops a subscriber that has a foreign key to the table. But a publication may leave DELETE out,
+// and DELETE needs a key: with REPLICA IDENTITY FULL alone, the subscriber scans for each row, and
+// stops at a type such as json. Such a table is truncated, just before its new rows arrive.
 //
 // Every publication counts as read, since a subscriber's slot may be on a standby.
 #include "client-cli/connect/projection/projection_replicas.h"
@@ -11,7 +13,8 @@
 // Tables that foreign keys join can only be emptied together.
 static const char LIST_TRUNCATED[] = CATALOG_WITH_PUBLISHED
     ", due(id) AS (SELECT id FROM published WHERE pubtruncate AND (pubinsert AND NOT pubdelete "
-    "OR relreplident <> 'f' AND pg_get_replica_identity_index(id) IS NULL) "
+    "OR pg_get_replica_identity_index(id) IS NULL AND NOT (relreplident = 'f' AND EXISTS "
+    "(SELECT FROM pg_index WHERE indrelid = id AND indisprimary AND indimmediate))) "
     "AND has_table_privilege(id, 'TRUNCATE') "
     "UNION SELECT CASE id WHEN conrelid THEN confrelid ELSE conrelid END FROM due "
     "JOIN pg_constraint ON contype = 'f' AND id IN (conrelid, confrelid)) "

@@ -415,7 +415,7 @@ static enum run_outcome plan_removal(struct projection *projection)
     struct bytes name;
     for (struct bytes rest = buffer_bytes(&projection->truncated); lines_take(&rest, &name);) {
         run_say(projection->run,
-                "DELETE would not reach the subscribers, so the last step truncates %.*s. Its "
+                "DELETE might not reach the subscribers, so the last step truncates %.*s. Its "
                 "readers wait for that step, and an earlier REPEATABLE READ transaction finds it "
                 "empty",
                 (int)name.length, (const char *)name.data);

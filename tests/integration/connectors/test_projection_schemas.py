@@ -435,9 +435,11 @@ def an_added_serial_column_restarts_only_if_setup_has_it(folder: str) -> None:
 
 @slow_test
 def a_subscriber_gets_the_rebuilt_rows_once(folder: str) -> None:
-    """The table `log` has no key, so PostgreSQL refuses to publish a DELETE."""
+    """The table `log` has no key, so PostgreSQL refuses to publish a DELETE. With REPLICA IDENTITY
+    FULL it publishes one, but the subscriber stops, because it cannot compare json."""
     server, node = postgres(), start(folder)
-    setup = f"{PLAIN}; CREATE TABLE log (body text); INSERT INTO log VALUES ('seed')"
+    setup = f"""{PLAIN}; CREATE TABLE log (body text, details json DEFAULT '1');
+        INSERT INTO log VALUES ('seed')"""
     event = f"{Schema.event}; INSERT INTO log VALUES (:data)"
     schema = Schema("published", setup, tables="notes, log", event=event)
     project = Project(node, schema, server.create_database())
@@ -452,10 +454,16 @@ def a_subscriber_gets_the_rebuilt_rows_once(folder: str) -> None:
     def expect_replicated() -> None:
         node.produce("/notes", f"mark {project.sql('SELECT count(*) FROM notes')}")
         project.run()
-        rows = "SELECT body FROM notes UNION ALL TABLE log ORDER BY 1"
+        rows = "SELECT body FROM notes UNION ALL SELECT body FROM log ORDER BY 1"
         wait_until(lambda: server.sql(replica, rows) == project.sql(rows), "the replica", 20)
 
-    for actions, truncated in ("delete, truncate", ["log"]), ("truncate", ["log", "notes"]):
+    for identity, actions, truncated in (
+        ("FULL", "delete, truncate", ["log"]),
+        ("DEFAULT", "delete, truncate", ["log"]),
+        ("DEFAULT", "truncate", ["log", "notes"]),
+    ):
+        for table in "notes", "log":
+            project.sql(f"ALTER TABLE {table} REPLICA IDENTITY {identity}")
         project.sql(f"ALTER PUBLICATION everything SET (publish = 'insert, {actions}')")
         said = once(node, *project.arguments, "--rebuild").stderr
         expect_equal(re.findall(r"truncates public.(\w+)", said), truncated, said)
@@ -469,8 +477,8 @@ def a_subscriber_gets_the_rebuilt_rows_once(folder: str) -> None:
         CREATE RULE quiet AS ON UPDATE TO log DO INSTEAD NOTHING""")
     project.run("--rebuild", refusal="REPLICA IDENTITY")
     for url in project.url, replica:
-        server.sql(url, "ALTER TABLE log REPLICA IDENTITY FULL")
-    project.run("--rebuild")
+        server.sql(url, "ALTER TABLE log REPLICA IDENTITY FULL, DROP details")
+    project.run("--rebuild", "--accept-changes")
     expect_replicated()
     server.sql(replica, "DROP SUBSCRIPTION replica")
 
