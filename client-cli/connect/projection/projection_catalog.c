@@ -6,6 +6,7 @@
 // $1 is a table, unless noted. A query that is NULL has no rows.
 struct catalog {
     const char *table;
+    const char *full_name;
     const char *referrer;  // $2 has all tables
     const char *obstacles; // likewise
     const char *columns;
@@ -24,6 +25,7 @@ struct catalog {
 static const struct catalog sqlite_catalog = {
     .table = "SELECT type FROM sqlite_master WHERE type IN ('table', 'view') "
              "AND name = " BARE_NAME " COLLATE NOCASE",
+    .full_name = "SELECT lower(" BARE_NAME ")",
     .referrer = "SELECT m.name FROM sqlite_master m, pragma_foreign_key_list(m.name) k "
                 "WHERE m.type = 'table' AND lower(k.[table]) = lower(" BARE_NAME ") "
                 "AND NOT " IS_LISTED("m.name", "$2"),
@@ -90,6 +92,8 @@ static const struct catalog sqlite_catalog = {
 static const struct catalog postgres_catalog = {
     .table = "SELECT CASE relkind WHEN 'v' THEN 'VIEW' WHEN 'm' THEN 'MATERIALIZED VIEW' "
              "ELSE 'TABLE' END FROM pg_class WHERE oid = to_regclass($1)",
+    .full_name = "SELECT format('%s.%I', relnamespace::regnamespace, relname) FROM pg_class "
+                 "WHERE oid = to_regclass($1)",
     .referrer = "SELECT conrelid::regclass FROM pg_constraint WHERE confrelid = to_regclass($1) "
                 "AND conparentid = 0 AND conrelid NOT IN " CATALOG_IDS_OF("$2"),
     .obstacles = CATALOG_WITH_PUBLISHED
@@ -196,6 +200,12 @@ enum run_outcome catalog_list_obstacles(struct projection *projection, const cha
                                         struct buffer *lines)
 {
     return list_outside(projection, catalog_of(projection)->obstacles, table, lines);
+}
+
+enum run_outcome catalog_list_full_name(struct projection *projection, const char *table,
+                                        struct buffer *lines)
+{
+    return list_for(projection, catalog_of(projection)->full_name, table, lines);
 }
 
 enum run_outcome catalog_list_columns_of(struct projection *projection, const char *table,

@@ -39,6 +39,10 @@ enum run_outcome catalog_check_referrers(struct projection *projection, const ch
 // The names in `tables`.
 enum run_outcome catalog_list_tables(struct projection *projection, struct buffer *lines);
 
+// The name of an existing table or view, in one spelling that does not depend on search_path.
+enum run_outcome catalog_list_full_name(struct projection *projection, const char *table,
+                                        struct buffer *lines);
+
 // Describes the columns of all tables, or of one. A view has none.
 enum run_outcome catalog_list_columns(struct projection *projection, struct buffer *lines);
 enum run_outcome catalog_list_columns_of(struct projection *projection, const char *table,

@@ -3,7 +3,8 @@
 //   setup HASH         of its statements
 //   columns HASH       of the tables, as the catalog describes them
 //   type HASH NAME     of the statements for an event type
-//   made DESCRIPTION   a column, type or sequence that `setup` made; other descriptions are ignored
+//   made DESCRIPTION   a table or view, column, type or sequence that `setup` made; other
+//                      descriptions are ignored
 #include "client-cli/connect/projection/projection_record.h"
 
 #include <inttypes.h>
@@ -11,6 +12,8 @@
 
 #include "client-cli/connect/projection/projection_catalog.h"
 #include "proto/base/hash.h"
+
+#define MADE_TABLE "made TABLE "
 
 enum { HASH_DIGITS = 16, TYPE_PREFIX_LENGTH = sizeof "type " - 1 + HASH_DIGITS + 1 };
 
@@ -24,6 +27,17 @@ static bool has_hash(const struct projection *projection, const char *prefix, ui
 static bool has_prefix(struct bytes line, const char *prefix)
 {
     return line.length >= strlen(prefix) && memcmp(line.data, prefix, strlen(prefix)) == 0;
+}
+
+static bool has_line_with(const struct projection *projection, const char *prefix)
+{
+    struct bytes line;
+    for (struct bytes rest = buffer_bytes(&projection->record); lines_take(&rest, &line);) {
+        if (has_prefix(line, prefix)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static uint64_t hash_setup(const struct projection *projection)
@@ -92,6 +106,16 @@ enum run_outcome record_load(struct projection *projection)
         TEXTS(projection->options->name), &projection->record);
 }
 
+static enum run_outcome list_made_tables(struct projection *projection, struct buffer *lines)
+{
+    LINES names = {0};
+    enum run_outcome outcome = RUN_OK;
+    for (size_t i = 0; outcome == RUN_OK && i < projection->file.tables_count; i++) {
+        outcome = catalog_list_full_name(projection, projection->file.tables[i], &names);
+    }
+    return outcome == RUN_OK ? copy_lines(projection->run, &names, "", MADE_TABLE, lines) : outcome;
+}
+
 // `objects` is NULL unless `setup` has just run.
 static enum run_outcome describe_file(struct projection *projection, const struct buffer *objects,
                                       struct buffer *lines)
@@ -109,7 +133,8 @@ static enum run_outcome describe_file(struct projection *projection, const struc
     if (!objects && old->length > 0) {
         return copy_lines(run, old, "made ", "", lines);
     }
-    if (objects && (outcome = copy_lines(run, objects, "", "", &made)) != RUN_OK) {
+    if (objects && ((outcome = list_made_tables(projection, lines)) != RUN_OK ||
+                    (outcome = copy_lines(run, objects, "", "", &made)) != RUN_OK)) {
         return outcome;
     }
     return projection_has_setup(projection) ? copy_lines(run, &made, "", "made ", lines) : RUN_OK;
@@ -157,20 +182,32 @@ enum run_outcome record_find_other_columns(struct projection *projection, bool *
     return outcome;
 }
 
-// A projection without a record has created all its tables.
-enum run_outcome record_find_created(struct projection *projection, const char *table,
-                                     bool *is_found_out)
+// Records up to version 1.3.0 name only the columns, so they know neither views nor schemas. A
+// projection without a record has created all its tables.
+static enum run_outcome find_created_columns(struct projection *projection, const char *table,
+                                             bool *is_found_out)
 {
     LINES columns = {0};
     enum run_outcome outcome = catalog_list_columns_of(projection, table, &columns);
     const char *column = lines_text(&columns); // "the column TABLE.NAME TYPE"
     char prefix[2 * WORD_SIZE];
     snprintf(prefix, sizeof prefix, "made %.*s.", (int)strcspn(column, "."), column);
-    *is_found_out = projection->record.length == 0 || columns.length == 0;
-    struct bytes line;
-    for (struct bytes rest = buffer_bytes(&projection->record); lines_take(&rest, &line);) {
-        *is_found_out |= has_prefix(line, prefix);
+    *is_found_out =
+        projection->record.length == 0 || columns.length == 0 || has_line_with(projection, prefix);
+    return outcome;
+}
+
+enum run_outcome record_find_created(struct projection *projection, const char *table,
+                                     bool *is_found_out)
+{
+    if (!has_line_with(projection, MADE_TABLE)) {
+        return find_created_columns(projection, table, is_found_out);
     }
+    LINES names = {0};
+    enum run_outcome outcome = catalog_list_full_name(projection, table, &names);
+    struct bytes rest = buffer_bytes(&names);
+    struct bytes name;
+    *is_found_out = lines_take(&rest, &name) && lines_have(&projection->record, MADE_TABLE, name);
     return outcome;
 }
 

@@ -16,7 +16,7 @@ enum run_outcome record_store_created(struct projection *projection, const struc
 // Sets whether the tables have other columns than the record. An empty record has no others.
 enum run_outcome record_find_other_columns(struct projection *projection, bool *are_found_out);
 
-// Sets false for a table with rows of its own that the recorded `setup` did not create.
+// Sets whether the recorded `setup` created this existing table or view.
 enum run_outcome record_find_created(struct projection *projection, const char *table,
                                      bool *is_found_out);
 

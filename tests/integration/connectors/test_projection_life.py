@@ -204,6 +204,17 @@ def a_table_of_a_migration_is_refilled_but_never_dropped(shop: Shop) -> None:
 
 
 @in_both
+def an_accepted_view_of_a_migration_is_never_dropped(shop: Shop) -> None:
+    shop.move(ann=5)
+    shop.project()
+    shop.sql(f"CREATE VIEW total AS {TOTAL} WHERE account <> 'ann'")
+    view = f"  CREATE VIEW total AS {TOTAL}\nevents:"
+    shop.write(FILE.replace("[balances]", "[balances, total]").replace("events:", view))
+    shop.project("--accept-changes")
+    shop.project("--rebuild", "--drop", status=FAILED, says=("cannot drop total",))
+
+
+@in_both
 def an_accepted_setup_needs_no_second_acceptance(shop: Shop) -> None:
     shop.move(ann=5)
     shop.project()

@@ -422,6 +422,17 @@ def a_type_outlives_a_table_that_was_dropped_by_hand(folder: str) -> None:
 
 
 @slow_test
+def drop_spares_a_table_of_the_same_name_in_another_schema(folder: str) -> None:
+    project = Project(start(folder), Schema("twins", PLAIN), postgres().create_database())
+    project.run()
+    database = project.url.rpartition("/")[2]
+    project.migrate(f"""CREATE SCHEMA mine; CREATE TABLE mine.notes AS SELECT 'kept' AS body;
+        ALTER DATABASE {database} SET search_path = mine, public""")
+    project.run("--rebuild", "--drop", refusal="did not create it")
+    expect_equal(project.sql("TABLE mine.notes"), [["kept"]])
+
+
+@slow_test
 def an_added_serial_column_restarts_only_if_setup_has_it(folder: str) -> None:
     project = Project(start(folder), Schema("serial", SERIAL), postgres().create_database())
     project.run()
