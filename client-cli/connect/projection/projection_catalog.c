@@ -104,7 +104,8 @@ static const struct catalog postgres_catalog = {
     "AND (relrowsecurity OR EXISTS (SELECT FROM pg_policy WHERE polrelid = c.oid)) "
     "UNION ALL SELECT format('the %s %s depends on it, and is not in ''tables''', kind, "
     "id::regclass) FROM (SELECT 'table', inhrelid FROM pg_inherits "
-    "WHERE inhparent = to_regclass($1) UNION SELECT 'view', ev_class FROM " VIEWS_AND_SOURCES
+    "WHERE inhparent = to_regclass($1) UNION SELECT 'table', inhparent FROM pg_inherits "
+    "WHERE inhrelid = to_regclass($1) UNION SELECT 'view', ev_class FROM " VIEWS_AND_SOURCES
     " AND refobjid = to_regclass($1)) found(kind, id) WHERE id NOT IN " CATALOG_IDS_OF("$2"),
     .columns = "SELECT format('the column %s.%I %s', relname, attname, "
                "format_type(atttypid, atttypmod)) FROM pg_attribute JOIN pg_class c "

@@ -283,6 +283,13 @@ IN_POSTGRES = [
         tables="notes, rest",
         refusal="the table ada depends on it",
     ),
+    Schema(
+        "a table that a migration has made a child",
+        PLAIN,
+        after="CREATE TABLE texts (body text); ALTER TABLE notes INHERIT texts",
+        others="TABLE texts ORDER BY 1",
+        refusal="the table texts depends on it",
+    ),
 ]  # fmt: skip
 
 
