@@ -29,6 +29,11 @@ static const char LIST_UNSENT[] = CATALOG_WITH_PUBLISHED
     "concat(CASE WHEN id IN " TRUNCATED_IDS " THEN 'TRUNCATE' ELSE 'DELETE' END) removal "
     "WHERE pubinsert AND NOT CASE removal WHEN 'DELETE' THEN pubdelete ELSE pubtruncate END";
 
+static const char LIST_UNDROPPED[] = CATALOG_WITH_PUBLISHED
+    "SELECT DISTINCT format('creates %I, but cannot remove old rows at the subscribers of the "
+    "publication %I, so empty the table there first', name, pubname) FROM published "
+    "WHERE pubinsert";
+
 enum run_outcome replicas_plan(struct projection *projection, const struct buffer *candidates)
 {
     buffer_clear(&projection->truncated);
@@ -58,6 +63,10 @@ enum run_outcome replicas_check_removal(struct projection *projection, struct bu
     enum run_outcome outcome = catalog_list_tables(projection, &tables);
     if (outcome != RUN_OK || projection_is_sqlite(projection)) {
         return outcome;
+    }
+    if (!projection->are_tables_kept) {
+        return projection_query_lines(projection, LIST_UNDROPPED, TEXTS(lines_text(&tables)),
+                                      harms);
     }
     return projection_query_lines(projection, LIST_UNSENT,
                                   TEXTS(lines_text(&tables), lines_text(&projection->truncated)),

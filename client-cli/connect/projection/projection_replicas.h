@@ -11,7 +11,8 @@ enum run_outcome replicas_plan(struct projection *projection, const struct buffe
 enum run_outcome replicas_find_truncated(struct projection *projection, const char *table,
                                          bool *is_found_out);
 
-// Appends a harm for each publication whose subscribers would keep the old rows.
+// Appends a harm for each publication whose subscribers would keep the old rows. If the tables are
+// not kept, call it after `setup`.
 enum run_outcome replicas_check_removal(struct projection *projection, struct buffer *harms);
 
 // Empties the tables of projection->truncated. Their readers then wait for the commit.

@@ -217,6 +217,12 @@ static enum run_outcome begin_creating(struct projection *projection, bool has_t
         !projection->run->is_rebuilding) {
         return outcome;
     }
+    LINES harms = {0};
+    if (projection->record.length > 0 &&
+        ((outcome = replicas_check_removal(projection, &harms)) != RUN_OK ||
+         (outcome = ask_about_harms(projection, &harms)) != RUN_OK)) {
+        return outcome;
+    }
     if (has_tables && !projection_is_sqlite(projection)) {
         run_say(projection->run, "readers of the tables wait until the rebuild ends");
     }

@@ -502,6 +502,19 @@ def a_subscriber_gets_the_rebuilt_rows_once(folder: str) -> None:
 
 
 @slow_test
+def a_rebuild_asks_before_it_publishes_a_dropped_table_again(folder: str) -> None:
+    """DROP is not replicated, so a subscriber would get the new rows on top of the old ones."""
+    schema = Schema("dropped by hand", PLAIN, "CREATE PUBLICATION p FOR ALL TABLES")
+    project = Project(start(folder), schema, postgres().create_database())
+    project.run("--rebuild")
+    project.migrate("DROP TABLE notes")
+    project.run("--rebuild", refusal="subscribers of the publication p")
+    expect_equal(project.sql("SELECT to_regclass('notes') IS NULL"), [["t"]])
+    project.run("--rebuild", "--yes")
+    expect_equal(project.sql(schema.rows), [["ann"], ["bob"]])
+
+
+@slow_test
 def a_long_reader_delays_only_the_last_step(folder: str) -> None:
     """The published table has a key, but is truncated together with its child, which has none."""
     event = f"SELECT pg_advisory_xact_lock_shared(1), nextval('runs'); {REPLIED}"
