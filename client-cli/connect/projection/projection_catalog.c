@@ -12,6 +12,7 @@ struct catalog {
     const char *columns;
     const char *locks;    // $1 has all tables
     const char *drops;    // likewise
+    const char *hidden;   // likewise
     const char *restarts; // $2 has all tables, $3 `setup`, and $4 the record
     const char *reset;
     const char *slow_keys;
@@ -119,6 +120,15 @@ static const struct catalog postgres_catalog = {
              "THEN 'MATERIALIZED' END, id::regclass) FROM v JOIN pg_class ON oid = id "
              "WHERE relkind IN ('v', 'm') GROUP BY id, relkind UNION ALL "
              "SELECT -1, 'DROP TABLE ' || " ALL_TABLES ") drops(depth, sql) ORDER BY depth DESC",
+    // If only the policy for DELETE is narrow, the remaining rows are visible, and cause a refusal.
+    .hidden = "SELECT format('cannot remove the rows of %s that row security hides from the role "
+              "%I, and would add them again: give that role a policy with USING (true)', "
+              "id::regclass, current_user) FROM " LISTED_IDS " own WHERE row_security_active(id) "
+              "AND (SELECT bool_or(polpermissive AND is_open) "
+              "AND bool_and(polpermissive OR is_open) "
+              "FROM pg_policy, texteq(pg_get_expr(polqual, polrelid), 'true') is_open "
+              "WHERE polrelid = id AND polcmd IN ('*', 'r') AND EXISTS (SELECT FROM "
+              "unnest(polroles) r WHERE r = 0 OR pg_has_role(r, 'USAGE'))) IS NOT TRUE",
     .restarts = "SELECT format('ALTER SEQUENCE %s RESTART', oid::regclass) FROM pg_class s "
                 "WHERE relkind = 'S' AND " WITH_SEQUENCES " "
                 "AND (oid = to_regclass($1) OR " IS_OF_SETUP ") "
@@ -240,6 +250,11 @@ enum run_outcome catalog_list_locks(struct projection *projection, struct buffer
 enum run_outcome catalog_list_drops(struct projection *projection, struct buffer *lines)
 {
     return list_together(projection, catalog_of(projection)->drops, lines);
+}
+
+enum run_outcome catalog_list_hidden(struct projection *projection, struct buffer *lines)
+{
+    return list_together(projection, catalog_of(projection)->hidden, lines);
 }
 
 enum run_outcome catalog_list_restarts(struct projection *projection, const char *table,

@@ -53,6 +53,9 @@ enum run_outcome catalog_list_columns_of(struct projection *projection, const ch
 enum run_outcome catalog_list_obstacles(struct projection *projection, const char *table,
                                         struct buffer *lines);
 
+// A harm for each table in which row security may hide old rows from DELETE.
+enum run_outcome catalog_list_hidden(struct projection *projection, struct buffer *lines);
+
 // Statements that lock the existing tables exclusively.
 enum run_outcome catalog_list_locks(struct projection *projection, struct buffer *lines);
 

@@ -413,6 +413,7 @@ static enum run_outcome plan_removal(struct projection *projection)
     if (outcome != RUN_OK || (outcome = shadows_list_tables(projection, &shadowed)) != RUN_OK ||
         (outcome = replicas_plan(projection, &shadowed)) != RUN_OK ||
         (outcome = list_filled(projection, &filled, &harms)) != RUN_OK ||
+        (outcome = catalog_list_hidden(projection, &harms)) != RUN_OK ||
         (filled.length + projection->truncated.length > 0 &&
          (outcome = replicas_check_removal(projection, &harms)) != RUN_OK) ||
         (outcome = ask_about_harms(projection, &harms)) != RUN_OK) {

@@ -452,6 +452,28 @@ def an_added_serial_column_restarts_only_if_setup_has_it(folder: str) -> None:
 
 
 @slow_test
+def a_rebuild_asks_if_row_security_may_hide_old_rows(folder: str) -> None:
+    """DELETE would pass over the hidden rows, and the table would then have them twice."""
+    before = "GRANT ALL ON SCHEMA public TO staff"
+    schema = Schema("hidden", "CREATE TABLE notes (body text)", before)
+    project = Project(start(folder), schema, postgres().create_database())
+    project.arguments = (*project.arguments[:-1], f"{project.url}?options=-crole%3Dstaff")
+    project.run()
+    project.migrate("""ALTER TABLE notes ENABLE ROW LEVEL SECURITY;
+        CREATE POLICY visitors ON notes TO anon USING (true);
+        CREATE POLICY own ON notes USING (body = 'ann') WITH CHECK (true)""")
+    for migration, refusal in (
+        ("", ""),  # the owner is exempt
+        ("ALTER TABLE notes FORCE ROW LEVEL SECURITY", "row security hides"),
+        ("CREATE POLICY whole ON notes TO staff USING (true)", ""),
+        ("CREATE POLICY few ON notes AS RESTRICTIVE FOR SELECT USING (false)", "security hides"),
+    ):
+        project.migrate(migration)
+        project.run("--rebuild", refusal=refusal)
+        expect_equal(project.sql(schema.rows), [["ann"], ["bob"]], migration)
+
+
+@slow_test
 def a_subscriber_gets_the_rebuilt_rows_once(folder: str) -> None:
     """The table `log` has no key, so PostgreSQL refuses to publish a DELETE. With REPLICA IDENTITY
     FULL it publishes one, but the subscriber stops, because it cannot compare json."""
