@@ -28,7 +28,7 @@ static enum run_outcome find_object(struct projection *projection,
 enum run_outcome objects_list_own(struct projection *projection, struct buffer *lines)
 {
     const struct projection_steps *setup = &projection->file.setup;
-    bool has_run = projection->record.length > 0 && !record_has_other_setup(projection);
+    bool has_run = record_has_run_setup(projection);
     enum run_outcome outcome = RUN_OK;
     for (size_t i = 0; outcome == RUN_OK && i < setup->count; i++) {
         struct setup_object object;

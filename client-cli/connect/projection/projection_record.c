@@ -14,6 +14,7 @@
 #include "proto/base/hash.h"
 
 #define MADE_TABLE "made TABLE "
+#define MADE_EARLIER "made by an earlier setup" // than that of the line `setup`
 
 enum { HASH_DIGITS = 16, TYPE_PREFIX_LENGTH = sizeof "type " - 1 + HASH_DIGITS + 1 };
 
@@ -131,7 +132,10 @@ static enum run_outcome describe_file(struct projection *projection, const struc
         return outcome;
     }
     if (!objects && old->length > 0) {
-        return copy_lines(run, old, "made ", "", lines);
+        if (record_has_other_setup(projection) && !has_line_with(projection, MADE_EARLIER)) {
+            outcome = lines_add(run, lines, MADE_EARLIER);
+        }
+        return outcome == RUN_OK ? copy_lines(run, old, "made ", "", lines) : outcome;
     }
     if (objects && ((outcome = list_made_tables(projection, lines)) != RUN_OK ||
                     (outcome = copy_lines(run, objects, "", "", &made)) != RUN_OK)) {
@@ -215,6 +219,12 @@ bool record_has_other_setup(const struct projection *projection)
 {
     return projection->record.length > 0 && projection->file.setup.count > 0 &&
            !has_hash(projection, "setup ", hash_setup(projection));
+}
+
+bool record_has_run_setup(const struct projection *projection)
+{
+    return projection->record.length > 0 && !record_has_other_setup(projection) &&
+           !has_line_with(projection, MADE_EARLIER);
 }
 
 bool record_has_made(const struct projection *projection, struct bytes description)

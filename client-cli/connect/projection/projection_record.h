@@ -23,6 +23,9 @@ enum run_outcome record_find_created(struct projection *projection, const char *
 // Whether the file has another `setup` than the record.
 bool record_has_other_setup(const struct projection *projection);
 
+// Whether the file's `setup` has run, and was not merely accepted.
+bool record_has_run_setup(const struct projection *projection);
+
 // Whether the recorded `setup` made the type or sequence with this description.
 bool record_has_made(const struct projection *projection, struct bytes description);
 

@@ -440,6 +440,19 @@ def drop_spares_a_table_of_the_same_name_in_another_schema(folder: str) -> None:
 
 
 @slow_test
+def an_accepted_sequence_of_a_migration_is_neither_restarted_nor_dropped(folder: str) -> None:
+    project = Project(start(folder), Schema("accepted", PLAIN), postgres().create_database())
+    project.run()
+    project.migrate("CREATE SEQUENCE numbers; SELECT setval('numbers', 500)")
+    project.schema.setup += "; CREATE SEQUENCE numbers"
+    project.write("")
+    for options in ("--accept-changes",), ():
+        project.run("--rebuild", *options)
+    project.run("--rebuild", "--drop", refusal="already exists")
+    expect_equal(project.sql(NUMBER), [["t"]])
+
+
+@slow_test
 def an_added_serial_column_restarts_only_if_setup_has_it(folder: str) -> None:
     project = Project(start(folder), Schema("serial", SERIAL), postgres().create_database())
     project.run()
