@@ -17,7 +17,7 @@
 
 enum { DELETE_PASSES_MAX = 8 };
 
-#define DROP_ADVICE "add --drop, which runs 'setup' again and loses all that others have added"
+#define DROP_ADVICE "add --drop, which creates them again and loses all that others have added"
 
 // A table as weir_tables spells it.
 #define TABLE_NAME "lower(replace($1, '\"', ''))"
@@ -475,10 +475,11 @@ static enum run_outcome check_keepable(struct projection *projection, bool is_sa
     enum run_outcome outcome = record_find_other_columns(projection, &has_other_columns);
     const char *change = name_change(projection, is_same_file, has_other_columns);
     if (outcome == RUN_OK && change && !run->accepts_changes) {
-        return run_fail(run, RUN_STOP,
-                        "%s, so the tables stay as they are. Make them and 'setup' match, and add "
-                        "--accept-changes; or " DROP_ADVICE,
-                        change);
+        return run_fail(
+            run, RUN_STOP,
+            "%s, so the tables stay as they are. %s add --accept-changes; or " DROP_ADVICE, change,
+            projection->options->file ? "Make them and 'setup' match, and"
+                                      : "If the rows still fit,");
     }
     if (outcome == RUN_OK && record_has_other_setup(projection)) {
         run_say(run, "'setup' has changed, but was not run. The tables keep their own columns, "
