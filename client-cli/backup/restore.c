@@ -212,6 +212,22 @@ struct source {
     struct backup_head point;
 };
 
+static void remark_next_steps(const struct cli *cli, const struct backup_list *list)
+{
+    struct buffer bare = {0};
+    struct buffer cursor = {0};
+    cli_remark(cli, "if the new cluster replaces the old one, run `weir backup' and each `weir "
+                    "export' to an archive once with --take-over. After a trial, do not");
+    if (backup_position_format(list, &bare) == 0 &&
+        cursor_to_opaque((const char *)bare.data, backup_cluster(&list->cluster).text, &cursor) ==
+            0) {
+        cli_remark(cli, "a link copies the old cluster's later events with --from %s",
+                   (const char *)cursor.data);
+    }
+    buffer_deinit(&bare);
+    buffer_deinit(&cursor);
+}
+
 // Returns the exit status.
 static int restore_all(const struct cli *cli, const struct options *options,
                        const struct source *source)
@@ -261,6 +277,7 @@ static int restore_all(const struct cli *cli, const struct options *options,
     if (!options->joins) {
         cli_remark(cli, "restore on one machine only, because this node founds a new cluster. "
                         "Start the other members with empty data directories");
+        remark_next_steps(cli, &source->list);
     }
     return STATUS_OK;
 }
@@ -288,22 +305,6 @@ static int restore_files(const struct cli *cli, const struct options *options)
     return status;
 }
 
-static void remark_next_steps(const struct cli *cli, const struct backup_list *list)
-{
-    struct buffer bare = {0};
-    struct buffer cursor = {0};
-    cli_remark(cli, "if the new cluster replaces the old one, run `weir backup' and each `weir "
-                    "export' to an archive once with --take-over. After a trial, do not");
-    if (backup_position_format(list, &bare) == 0 &&
-        cursor_to_opaque((const char *)bare.data, backup_cluster(&list->cluster).text, &cursor) ==
-            0) {
-        cli_remark(cli, "a link copies the old cluster's later events with --from %s",
-                   (const char *)cursor.data);
-    }
-    buffer_deinit(&bare);
-    buffer_deinit(&cursor);
-}
-
 static int restore_point(const struct cli *cli, const struct options *options,
                          const struct source *source)
 {
@@ -312,9 +313,6 @@ static int restore_point(const struct cli *cli, const struct options *options,
                backup_time(point->time_ms).text, point->generation,
                backup_cluster(&source->list.cluster).text);
     int status = restore_all(cli, options, source);
-    if (status == 0 && !options->joins) {
-        remark_next_steps(cli, &source->list);
-    }
     if (status == 0 && point->is_partial) {
         cli_say("warning: this point lacks events that were damaged on the node, and the later "
                 "events of their actors");

@@ -44,6 +44,17 @@ def each_cursor_of_the_command_works_over_http_and_only_in_its_cluster(folder: s
 
 
 @test
+def a_restore_prints_the_cursor_of_its_backup(folder: str) -> None:
+    node, backup = start(folder, "node"), os.path.join(folder, "backup")
+    node.produce("/a", "old")
+    node.weir("backup", backup)
+    node.produce("/a", "new")
+    said = node.weir("restore", backup, "--data-dir", os.path.join(folder, "restored")).stderr
+    cursor = said.partition("--from ")[2].strip()
+    expect_equal(node.weir(*RAW, "--from", cursor).lines, ["new"], said)
+
+
+@test
 def the_line_and_the_marks_know_the_removals_before_the_first_read(folder: str) -> None:
     node, file = start(folder, "node"), Path(folder, "cursor")
     node.weir("rm", "--yes", node.produce("/a", "1", "removed", "3")[1])
