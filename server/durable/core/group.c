@@ -137,18 +137,6 @@ static struct duration pause_after(const struct group *group, uint32_t failures)
     return duration_ms(pause_ms > backoff_ms ? pause_ms : backoff_ms);
 }
 
-// A Redis group has no delay and parks nothing, so a job that always fails would spin for ever.
-struct duration pause_after_nack(const struct group *group, uint32_t earlier_failures)
-{
-    enum { REDIS_FAILURES_WITHOUT_PAUSE = 10 };
-    uint32_t unpaused = group->is_redis_group ? REDIS_FAILURES_WITHOUT_PAUSE : 0;
-    if (earlier_failures < unpaused) {
-        return duration_ms(retry_backoff_ms(group->backoff, earlier_failures));
-    }
-    struct retry_backoff backoff = retry_backoff_resolve(group->backoff, false);
-    return duration_ms(retry_backoff_ms(backoff, earlier_failures - unpaused));
-}
-
 static void shorten_backoffs(struct group *group, struct instant now)
 {
     for (struct tree_node *node = group->delayed.first; node;) {

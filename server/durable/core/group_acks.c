@@ -170,6 +170,18 @@ static struct group_reason *keep_reason(struct group *group, struct bytes text, 
     return reason;
 }
 
+// A Redis group has no delay and parks nothing, so a job that always fails would spin for ever.
+struct duration pause_after_nack(const struct group *group, uint32_t earlier_failures)
+{
+    enum { REDIS_FAILURES_WITHOUT_PAUSE = 10 };
+    uint32_t unpaused = group->is_redis_group ? REDIS_FAILURES_WITHOUT_PAUSE : 0;
+    if (earlier_failures < unpaused) {
+        return duration_ms(retry_backoff_ms(group->backoff, earlier_failures));
+    }
+    struct retry_backoff backoff = retry_backoff_resolve(group->backoff, false);
+    return duration_ms(retry_backoff_ms(backoff, earlier_failures - unpaused));
+}
+
 static struct duration nack_pause(const struct group *group, const struct segment *segment,
                                   struct duration delay)
 {

@@ -481,10 +481,13 @@ void consumer_spoke(struct group *group, struct consumer *consumer, struct insta
 struct ending consumer_ending(const struct group *group, const struct segment *segment,
                               enum segment_end ended, bool is_passed_over, struct instant now);
 
-// Returns the pause after a NACK that names no delay.
-struct duration pause_after_nack(const struct group *group, uint32_t earlier_failures);
 // When group_next_action has something to hand out although nothing else happens.
 struct instant consumers_deadline(const struct group *group);
+
+// --- group_acks.c ------------------------------------------------------------------------------
+
+// Returns the pause after a NACK that names no delay.
+struct duration pause_after_nack(const struct group *group, uint32_t earlier_failures);
 
 // --- group_clients.c ---------------------------------------------------------------------------
 
