@@ -172,8 +172,8 @@ static const struct option_row project_rows[] = {
      "grants, indexes and triggers that others have added are lost",
      AS_FLAG(struct connect_arguments, options.drops_tables)},
     {"yes", 'y', NULL, NULL,
-     "Do not ask before a rebuild removes rows that others have added, or may leave old rows in "
-     "place, at a replica or under row security",
+     "Do not ask before a rebuild empties a table that the projection did not create, or may "
+     "leave old rows in place, at a replica or under row security",
      AS_FLAG(struct connect_arguments, options.is_sure)},
     {0},
 };
