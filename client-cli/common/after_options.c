@@ -20,6 +20,7 @@ static void check_timeout(void *input, struct option_parser *parser)
     if (options->timeout_ms > 0 && !options->cursor) {
         option_refuse(parser, "--after-timeout needs --after");
     }
+    parser->cursors[CURSOR_AFTER].wait_ms = options->timeout_ms;
 }
 
 static const struct option_row rows[] = {

@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/option_parser.h"
+#include "proto/model/reading/opaque_cursor.h"
 
 enum { CONNECT_TIMEOUT_MS = 10000, PATIENCE_MS = 10000, PAUSE_MS = 100 };
 
@@ -127,7 +129,9 @@ static int ask_all(const struct cli *cli, struct saved_position saved, struct an
 
 int ancestry_ask(const struct cli *cli, struct saved_position saved, struct ancestry *out)
 {
-    struct instant deadline = instant_add(clock_now(), duration_ms(PATIENCE_MS));
+    uint32_t wait_ms = out->wait_ms;
+    struct instant deadline =
+        instant_add(clock_now(), duration_ms(wait_ms > 0 ? wait_ms : PATIENCE_MS));
     for (;;) {
         ancestry_deinit(out);
         int status = ask_all(cli, saved, out);
@@ -135,7 +139,7 @@ int ancestry_ask(const struct cli *cli, struct saved_position saved, struct ance
             return status;
         }
         if (instant_reached(deadline, clock_now())) {
-            return cli_fail(ERR_CONNECT, out->cause);
+            return cli_fail(wait_ms > 0 ? ERR_TIMEOUT : ERR_CONNECT, out->cause);
         }
         if (poll(&(struct pollfd){.fd = cli->wake_fd, .events = POLLIN}, 1, PAUSE_MS) > 0) {
             return cli_status_of_signal(cli);
@@ -195,18 +199,21 @@ int ancestry_accept(const struct cli *cli, const struct ancestry *ancestry, cons
     return goes_on ? 0 : STATUS_FAILURE;
 }
 
-int ancestry_convert_option(struct cli *cli, enum cursor_use use, const char *label,
-                            uint64_t patience_ms, const char **place)
+int ancestry_convert_option(const struct option_parser *parser, enum cursor_use use)
 {
+    struct cli *cli = parser->cli;
+    const struct cursor_option *option = &parser->cursors[use];
+    const char **place = option->place;
+    uint64_t patience_ms = parser->patience_ms;
     const struct weir_options options = {.reconnect = patience_ms > 0 ? WEIR_RECONNECT_ALWAYS
                                                                       : WEIR_RECONNECT_NEVER};
-    struct ancestry ancestry = {0};
+    struct ancestry ancestry = {.wait_ms = option->wait_ms};
     struct weir *weir;
     int status = ancestry_open(cli, &options, patience_ms > 0 ? (int64_t)patience_ms : -1,
                                (struct saved_position){*place}, &weir, &ancestry);
     weir_free(weir);
     if (status == 0) {
-        status = ancestry_accept(cli, &ancestry, label, *place,
+        status = ancestry_accept(cli, &ancestry, option->label, *place,
                                  use == CURSOR_START ? ON_LOSS_ADVISE_START : ON_LOSS_FAIL);
     }
     if (status == 0) {

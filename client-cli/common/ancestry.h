@@ -12,12 +12,13 @@ struct ancestry {
     char former[WEIR_UUID_TEXT_SIZE];  // the position's cluster if that is an ancestor; or empty
     char *seals;                       // of `former`, if they were told; otherwise NULL
     struct buffer next;                // as from position_resume
+    uint32_t wait_ms; // an input: the user's timeout for a node that cannot tell yet; 0: 10 s
 };
 
 // These functions return 0, or print the cause and return the exit status: no node has answered or
 // can tell, or the addresses lead to two different restored clusters.
 
-// Asks each address, whatever cluster `cli` insists on. Waits some seconds if no node can tell yet.
+// Asks each address, whatever cluster `cli` insists on. Waits if no node can tell yet.
 int ancestry_ask(const struct cli *cli, struct saved_position saved,
                  struct ancestry *out) MUST_CHECK;
 
@@ -36,9 +37,10 @@ enum on_loss { ON_LOSS_FAIL, ON_LOSS_ADVISE_START, ON_LOSS_ADVISE_OPTION, ON_LOS
 int ancestry_accept(const struct cli *cli, const struct ancestry *ancestry, const char *label,
                     const char *cursor, enum on_loss on_loss) MUST_CHECK;
 
-// Replaces the opaque cursor of an option by the text of libweir, which `cli` owns. Waits up to
-// `patience_ms` for a node that is not up yet. Later connections insist on the nodes' cluster.
-int ancestry_convert_option(struct cli *cli, enum cursor_use use, const char *label,
-                            uint64_t patience_ms, const char **place) MUST_CHECK;
+struct option_parser;
+
+// Replaces the opaque cursor of an option by the text of libweir, which the parser's `cli` owns.
+// Later connections insist on the nodes' cluster.
+int ancestry_convert_option(const struct option_parser *parser, enum cursor_use use) MUST_CHECK;
 
 void ancestry_deinit(struct ancestry *ancestry);

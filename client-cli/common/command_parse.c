@@ -191,11 +191,8 @@ void command_parse(const struct command *command, struct cli *cli, int argc, cha
         exit(STATUS_FAILURE);
     }
     for (enum cursor_use use = 0; use < CURSOR_USES_COUNT; use++) {
-        const struct cursor_option *option = &parsing.parser.cursors[use];
-        int status = option->label
-                         ? ancestry_convert_option(cli, use, option->label,
-                                                   parsing.parser.patience_ms, option->place)
-                         : 0;
+        int status =
+            parsing.parser.cursors[use].label ? ancestry_convert_option(&parsing.parser, use) : 0;
         if (status != 0) {
             exit(status);
         }

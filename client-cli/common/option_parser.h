@@ -11,6 +11,7 @@ enum { OPTION_LABEL_SIZE = 32 };
 struct cursor_option {
     const char *label;  // NULL: there is none, or the command resumes it itself
     const char **place; // holds the text
+    uint32_t wait_ms;   // as in struct ancestry
 };
 
 struct option_parser {

@@ -4,6 +4,7 @@
 import os
 from pathlib import Path
 
+from harness.cluster import Member
 from harness.cursors import bare
 from harness.http_requests import ask
 from harness.link_tools import FAILURE, GONE, start
@@ -11,6 +12,7 @@ from harness.released import Programs
 from harness.weir_test import Server, expect, expect_equal, main, run_weir, slow_test, test
 
 RAW = ("consume", "-n", "/a", "--output", "raw", "--on-gone", "fail")
+TIMED_OUT = 7
 
 
 def over_http(node: Server, query: str) -> dict:
@@ -100,6 +102,19 @@ def a_produce_after_a_cursor_still_waits_for_its_node(folder: str) -> None:
     waiting = node.weir_start("produce", "-n", "/a", "-d", "second", *after)
     node.start_with()
     expect_equal(waiting.wait(60), 0, "exit status")
+
+
+@test
+def a_node_that_joins_gets_the_whole_after_timeout(folder: str) -> None:
+    node = start(folder, "node")
+    node.produce("/a", "first")
+    after = ("--after", node.cursor(), "--after-timeout")
+    node.stop()
+    joining = Member(os.path.join(folder, "joining")).start_with(node)
+    waiting = joining.weir_start(*RAW, *after, "60s")
+    joining.weir(*RAW, *after, "100ms", status=TIMED_OUT, seconds=8)
+    node.start_with()
+    expect_equal((waiting.wait(60), waiting.stdout.lines()), (0, ["first"]))
 
 
 @slow_test
