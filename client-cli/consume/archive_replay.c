@@ -179,6 +179,7 @@ static int choose_start(struct replay *replay, bool has_node, struct buffer *las
     }
     const char *line = cursor_file_line(&replay->cursor_file);
     if (err == 0 && line) {
+        consumer_warn_if_bare(replay->cursor_file.path, line);
         err = replay_start_at(replay, replay->cursor_file.path, line, has_node);
     } else if (err == 0 && subscribe->start == WEIR_START_CURSOR) {
         err =

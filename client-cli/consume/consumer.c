@@ -716,6 +716,14 @@ static int open_wakes(struct consumer *consumer)
     return 0;
 }
 
+void consumer_warn_if_bare(const char *path, const char *line)
+{
+    if (line[0] == '@' && line[1] != '\0') {
+        cli_say("warning: %s names no cluster, so it is taken to be of this one; going on after %s",
+                path, line);
+    }
+}
+
 // Only the first connection can lead into a restored cluster: libweir then stays in its cluster.
 static int open_weir(struct consumer *consumer)
 {
@@ -739,9 +747,7 @@ static int open_weir(struct consumer *consumer)
     if (status != 0 || !line) {
         return unless_reader_left(consumer, status);
     }
-    if (line[0] == '@' && line[1] != '\0') {
-        cli_remark(&woken, "%s names no cluster; it now belongs to this one", given->cursor_file);
-    }
+    consumer_warn_if_bare(given->cursor_file, line);
     const struct buffer *next = &consumer->start.next;
     if (buffer_append(&consumer->cursor, bytes_of(next->data, next->length + 1)) != 0) {
         return cli_fail(ERR_MEMORY, NULL);

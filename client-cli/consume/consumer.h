@@ -36,6 +36,9 @@ static inline enum on_loss consumer_on_loss(const struct consumer_options *optio
     return options->continues_after_restore ? ON_LOSS_CONTINUE : ON_LOSS_ADVISE_OPTION;
 }
 
+// Warns, even with --quiet, if the line of a cursor file has passed events of an unknown cluster.
+void consumer_warn_if_bare(const char *path, const char *line);
+
 enum { CONSUMER_LEFT = -1 };
 
 // Until its end, or forever. The exit status, or CONSUMER_LEFT.

@@ -73,10 +73,12 @@ def the_line_and_the_marks_know_the_removals_before_the_first_read(folder: str) 
 def a_typed_cursor_in_a_file_joins_the_first_cluster_aloud(folder: str) -> None:
     node, file = start(folder, "node"), Path(folder, "cursor")
     node.produce("/a", "read")
-    file.write_text(bare(node.cursor()))
-    first = node.weir(*RAW, "--cursor-file", str(file))
-    expect("names no cluster" in first.stderr and not first.stdout, "no remark", first)
-    expect_equal(file.read_text(), node.cursor() + "\n")
+    node.weir("export", f"{folder}/archive/")
+    for options in ((), ("--quiet",), ("--archive", f"{folder}/archive/")):
+        file.write_text(bare(node.cursor()))
+        first = node.weir(*RAW, "--cursor-file", str(file), *options)
+        expect(first.stderr.count("names no cluster") == 1, f"{options}: no warning", first)
+        expect_equal((first.stdout, file.read_text()), ("", node.cursor() + "\n"))
 
 
 @test
