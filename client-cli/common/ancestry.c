@@ -187,13 +187,18 @@ int ancestry_accept(const struct cli *cli, const struct ancestry *ancestry, cons
         cli_remark(cli, "%s: this cluster was restored from a backup of %s; going on after %s",
                    label, ancestry->former, cursor);
     } else if (has_loss && on_loss != ON_LOSS_FAIL) {
+        struct buffer next = {0};
+        int err = cursor_to_opaque((const char *)ancestry->next.data, ancestry->cluster, &next);
         cli_say("%s (%s in %s): %s; %s %s", label, cursor, ancestry->former, ancestry->cause,
-                ways_on[on_loss], (const char *)ancestry->next.data);
+                ways_on[on_loss], (const char *)(err == 0 ? next.data : ancestry->next.data));
+        buffer_deinit(&next);
     } else if (ancestry->verdict == RESUME_FOREIGN) {
-        cli_say("%s: %s (%s). Check the address. To start over here, %s", label, ancestry->cause,
-                ancestry->cluster, label[0] == '-' ? "leave the option out" : "delete the file");
+        cli_say("%s: %s, which is %s. Check the address, or %s", label, ancestry->cause,
+                ancestry->cluster,
+                label[0] == '-' ? "leave the option out" : "delete the file to start over here");
     } else if (ancestry->verdict != RESUME_GO) {
-        cli_say("%s: %s", label, ancestry->cause);
+        cli_say("%s: %s%s", label, ancestry->cause,
+                has_loss ? "; to go on, leave the option out" : "");
     }
     bool goes_on = has_loss ? on_loss == ON_LOSS_CONTINUE : ancestry->verdict >= RESUME_RESTORED;
     return goes_on ? 0 : STATUS_FAILURE;

@@ -143,7 +143,10 @@ static int read_line(struct cursor_file *file, struct reason *reason)
     if (err != 0) {
         reason_set(reason, err,
                    "cursor file %s does not contain a cursor: %s; delete it to start over",
-                   file->path, why.text);
+                   file->path,
+                   file->line.length == 0 ? "it is empty"
+                   : line[0] == 'c'       ? "it is cut off or changed"
+                                          : why.text);
     } else if (!cursor_is_opaque(line)) {
         file->is_old = true;
         err = join_sides(file, &bare, reason);

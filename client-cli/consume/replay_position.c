@@ -75,9 +75,9 @@ static int start_before_parts(struct replay *replay, const char *label, const ch
     } else {
         err = archive_fail(&replay->archive, ERR_FOREIGN,
                            "%s: the cursor is of another cluster than the archive, which is of %s. "
-                           "If its cluster was restored from that one, keep it: read at a node of "
-                           "its cluster, or let that take the archive over. Otherwise start over "
-                           "without the cursor, and delete its file",
+                           "If either was restored from the other, keep it: read at a node of the "
+                           "restored cluster, without --archive-only. Otherwise start over without "
+                           "the cursor, and delete its file",
                            label, replay->archive.file.cluster);
     }
     ancestry_deinit(&ancestry);

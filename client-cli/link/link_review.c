@@ -13,6 +13,7 @@
 #include "client-cli/link/copier_state.h"
 #include "client-cli/link/link_twin.h"
 #include "proto/base/message.h"
+#include "proto/model/reading/opaque_cursor.h"
 
 enum { COUNTED_MAX = 10000, COUNTED_BYTES_MAX = 4 * 1024 * 1024 };
 
@@ -173,12 +174,15 @@ static int resume_start(const struct link_end *source, struct copier *copier,
     if (found.verdict == RESUME_WAIT) {
         copier_fail(copier, STATUS_FAILURE, found.cause, clock_now());
     } else if (found.verdict < RESUME_RESTORED) {
-        copier_refuse(copier, clock_now(), "--from does not fit the source: %s. %s%s", found.cause,
-                      next->data ? "To go on from the end of the backup, use "
-                                 : "Check the addresses",
-                      next->data ? start->start_cursor : "");
+        struct buffer advice = {0};
+        err = next->data ? cursor_to_opaque(start->start_cursor, node.cluster, &advice) : 0;
+        copier_refuse(
+            copier, clock_now(), "--from does not fit the source: %s. %s%.*s", found.cause,
+            next->data ? "To go on from the end of the backup, use " : "Check the addresses",
+            (int)advice.length, advice.data ? (const char *)advice.data : "");
+        buffer_deinit(&advice);
     }
-    return 0;
+    return err;
 }
 
 // The cursor of a fresh start accounts for all removals so far, and that of the position holds only

@@ -88,6 +88,7 @@ def a_cursor_file_goes_on_if_it_is_covered_or_the_loss_is_accepted(folder: str) 
     expect(LOSS in refusal.stderr and not refusal.stdout, "another refusal", refusal)
     expect_equal(case.ahead_file.read_text(), before, "the refused file")
     expect_equal([e["data"] for e in new.events("--from", refusal.stderr.split()[-1])], ["new"])
+    case.old.weir("consume", "--from", refusal.stderr.split()[-1], status=FAILURE)
     consume(new, case.ahead_file, "--on-restore", "yes", status=USAGE)
     new.weir("consume", "--from", bare(before.strip()), *CONTINUE, status=USAGE)
     given = ("-n", "/a", "--from", before.strip())
@@ -344,6 +345,8 @@ def a_replay_starts_at_the_cursor_of_an_ancestor_that_never_owned_the_archive(fo
     go_live(case.new)
     case.new.weir("export", f"{folder}/archive/")
     replay = ("--archive", f"{folder}/archive/")
+    alone = consume(case.new, case.covered_file, *replay, "--archive-only", status=FAILURE)
+    expect("without --archive-only" in alone.stderr, "another remedy", alone)
     expect_equal(consume(case.new, case.covered_file, *replay).lines, ["saved", "new"])
     refusal = consume(case.new, case.ahead_file, *replay, status=FAILURE)
     expect(LOSS in refusal.stderr, "another refusal", refusal)
@@ -364,7 +367,8 @@ def a_link_judges_its_start_only_when_it_needs_it(folder: str) -> None:
 
     other = start(folder, "other")
     reset = link_tools.arguments("reset", other, *options, case.ahead, "--yes")
-    expect(LOSS in case.new.weir(*reset, status=FAILURE).stderr, "another refusal")
+    refusal = case.new.weir(*reset, status=FAILURE)
+    expect(LOSS in refusal.stderr and "backup, use c" in refusal.stderr, "another refusal", refusal)
 
 
 @test
