@@ -3,12 +3,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client/standing.h"
 #include "client/weir.h"
 #include "proto/model/events/event.h"
 #include "proto/model/events/namespace.h"
-#include "proto/model/events/version_vector.h"
 #include "proto/model/reading/glob.h"
-#include "proto/model/reading/resume_cursor.h"
 #include "proto/model/removal/ttl.h"
 
 static_assert(WEIR_ERR_MEMORY == (int)ERR_MEMORY && WEIR_ERR_IO == (int)ERR_IO &&
@@ -129,9 +128,9 @@ int weir_pattern_check(const char *pattern, struct weir_reason *reason)
 int weir_cursor_check(const char *cursor, struct weir_reason *reason)
 {
     struct reason why = {0};
-    struct version_vector vector = {0};
-    int err = resume_cursor_parse(bytes_of_text(cursor), &vector, NULL, &why);
-    version_vector_deinit(&vector);
+    struct buffer encoded = {0};
+    int err = standing_encode_cursor(cursor, &encoded, &why);
+    buffer_deinit(&encoded);
     return give_reason(reason, err, &why);
 }
 

@@ -140,7 +140,7 @@ static bool check_sum(const struct ledger *ledger)
 static bool keep_cursor(struct weir *weir, uint64_t subscription, struct ledger *ledger)
 {
     const char *cursor;
-    if (weir_cursor(weir, subscription, &cursor) != 0) {
+    if (weir_resume_cursor(weir, subscription, &cursor) != 0) {
         return report_failure("cannot read: no cursor");
     }
     free(ledger->cursor);

@@ -72,7 +72,6 @@ int main(int argc, char **argv)
     };
     if (strcmp(argv[3], "-") != 0) {
         subscribe.start = WEIR_START_CURSOR;
-        subscribe.start_cursor = argv[3];
     }
     struct weir_options options = {
         .size = sizeof options,
@@ -89,7 +88,10 @@ int main(int argc, char **argv)
     }
     uint64_t subscription;
     int status = 1;
-    if (weir_subscribe(weir, &subscribe, &subscription) == 0) {
+    // The cursor may also be from the command or HTTP.
+    bool has_start = subscribe.start != WEIR_START_CURSOR ||
+                     weir_cursor_carry(weir, NULL, argv[3], &subscribe.start_cursor) == 0;
+    if (has_start && weir_subscribe(weir, &subscribe, &subscription) == 0) {
         status = consume(weir, subscription);
     } else {
         fprintf(stderr, "%s\n", weir_reason_text(weir));

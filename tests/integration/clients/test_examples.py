@@ -41,6 +41,9 @@ def what_is_produced_is_consumed_and_the_cursor_goes_on(folder):
     second = run("consume", "/num*", COUNT - half, first[-1], address(server))
     got = first[:-1] + second[:-1]
     expect_equal(got, [f"{id} /numbers line {i}" for i, id in enumerate(ids)], "events")
+    of_command = server.status()["cursor"]
+    run("produce", "/numbers", address(server), stdin="last\n")
+    expect(run("consume", "/num*", 1, of_command, address(server))[0].endswith(" last"), "event")
     run("produce", "/unix", address(server), stdin="")
 
 
