@@ -63,8 +63,8 @@ struct exec {
     enum weir_key key;   // of the subscription
     bool is_key_assumed; // it was not there yet: what the options say
     bool has_attached;
-    uint32_t ack_wait_ms;  // of the subscription
-    uint32_t attempts;     // the same
+    uint32_t ack_wait_ms;         // of the subscription
+    uint32_t attempts;            // the same
     struct retry_backoff backoff; // the same
     struct instant ask_at; // from then on, a failure makes exec ask whether these have changed
     struct instant extend_at;
