@@ -113,6 +113,10 @@ int http_cursor_read(struct http *http, const char *parameter, struct bytes text
                      enum http_former_cursors accepted, struct buffer *encoded,
                      struct buffer *accounted)
 {
+    // A program may pass the whole of a cursor file.
+    while (text.length > 0 && memchr("\r\n", text.data[text.length - 1], 2)) {
+        text.length--;
+    }
     struct given_cursor cursor = {.parameter = parameter, .text = text, .accounted = accounted};
     int err = cursor_parse(http_cursor_mark(http), text, &cursor.vector, accounted, &cursor.reason);
     if (err == ERR_FOREIGN) {

@@ -41,6 +41,7 @@ def each_cursor_of_the_command_works_over_http_and_only_in_its_cluster(folder: s
         expect_equal([event["data"] for event in events], ["new"], name)
         expect_equal(node.weir(*RAW, "--from", cursor, "--after", cursor).lines, ["new"], name)
         expect("another cluster" in other.weir(*RAW, "-s", cursor, status=FAILURE).stderr, name)
+    expect_equal(len(over_http(node, f"from={cursors['file']}%0D%0A")["events"]), 1, "a whole file")
     file.write_text(over_http(node, "limit=1")["cursor"])
     expect_equal(node.weir(*RAW, "--cursor-file", str(file)).lines, ["new"], "a file from HTTP")
 
