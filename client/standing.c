@@ -10,7 +10,6 @@
 #include "proto/base/limits.h"
 #include "proto/model/reading/glob.h"
 #include "proto/model/reading/opaque_cursor.h"
-#include "proto/model/reading/resume_cursor.h"
 
 enum { OPEN_PRODUCE_WAIT_MS = 20000 };
 
@@ -61,13 +60,8 @@ static int keep_attributes(struct standing *standing, const struct weir_subscrib
 
 int standing_encode_cursor(const char *text, struct buffer *out, struct reason *reason)
 {
-    if (cursor_is_opaque(text)) {
-        return reason_set(reason, ERR_INVALID,
-                          "the cursor is from HTTP or the command: convert it with "
-                          "weir_cursor_carry, which checks its cluster");
-    }
     struct version_vector vector = {0};
-    int err = resume_cursor_parse(bytes_of_text(text), &vector, NULL, reason);
+    int err = cursor_parse_any(text, &vector, NULL, reason);
     if (err == 0) {
         err = version_vector_encode(&vector, out);
     }
@@ -110,8 +104,7 @@ static int keep_accounted(struct standing *standing, const struct weir_subscribe
         return 0;
     }
     struct version_vector vector = {0};
-    int err = resume_cursor_parse(bytes_of_text(options->start_cursor), &vector,
-                                  &standing->accounted, reason);
+    int err = cursor_parse_any(options->start_cursor, &vector, &standing->accounted, reason);
     version_vector_deinit(&vector);
     return err;
 }

@@ -212,6 +212,14 @@ static uint32_t mark_in(struct bytes text)
     return mark;
 }
 
+int cursor_parse_any(const char *text, struct version_vector *out, struct buffer *accounted,
+                     struct reason *reason)
+{
+    uint32_t mark = cursor_is_opaque(text) ? mark_in(bytes_of_text(text)) : 0;
+    int err = cursor_parse(mark, bytes_of_text(text), out, accounted, reason);
+    return err == ERR_FOREIGN ? ERR_INVALID : err;
+}
+
 bool cursor_names_cluster(const char *name, const char *uuid_text)
 {
     if (!cursor_is_opaque(name)) {
@@ -230,8 +238,7 @@ static int convert(const char *text, const struct uuid *cluster, struct buffer *
 {
     struct version_vector vector = {0};
     struct buffer accounted = {0};
-    uint32_t mark = cursor_is_opaque(text) ? mark_in(bytes_of_text(text)) : 0;
-    int err = cursor_parse(mark, bytes_of_text(text), &vector, &accounted, reason);
+    int err = cursor_parse_any(text, &vector, &accounted, reason);
     buffer_clear(out);
     if (err == 0) {
         err = cluster ? cursor_format(cursor_mark_of(bytes_of(cluster, sizeof *cluster)), &vector,

@@ -24,6 +24,10 @@ int cursor_format(uint32_t mark, const struct version_vector *vector, struct byt
 int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
                  struct buffer *accounted, struct reason *reason) MUST_CHECK;
 
+// The same for a cursor of any cluster, so it never returns ERR_FOREIGN.
+int cursor_parse_any(const char *text, struct version_vector *out, struct buffer *accounted,
+                     struct reason *reason) MUST_CHECK;
+
 // Whether the text looks like such a cursor. It may still be cut or changed.
 bool cursor_is_opaque(const char *text);
 

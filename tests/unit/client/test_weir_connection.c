@@ -395,8 +395,8 @@ START_TEST(names_patterns_and_cursors_can_be_checked)
     ck_assert_int_eq(weir_pattern_check("", NULL), WEIR_ERR_INVALID);
     ck_assert_int_eq(weir_cursor_check("@1.1,5.2", &reason), 0);
     ck_assert_int_eq(weir_cursor_check("1.1", &reason), WEIR_ERR_INVALID);
-    ck_assert_int_eq(weir_cursor_check("caq8QRnACAQEA", &reason), WEIR_ERR_INVALID);
-    ck_assert_ptr_nonnull(strstr(reason.text, "weir_cursor_carry"));
+    ck_assert_int_eq(weir_cursor_check("caq8QRnACAQEA", &reason), 0);
+    ck_assert_int_eq(weir_cursor_check("caq8QRnACAQEB", &reason), WEIR_ERR_INVALID);
 }
 END_TEST
 
