@@ -1,5 +1,5 @@
-// A backup of the events of a node, or a look at one. A bucket, and a directory that follows or is
-// renewed, get objects with points (backup_follower.h). Other directories get files and one list.
+// A backup of the events of a node, or a look at one. A location gets objects with points
+// (backup_follower.h). Only a directory that an earlier version began with files goes on with them.
 
 #include <inttypes.h>
 
@@ -156,8 +156,8 @@ static const struct syntax backup_syntax = {
         "runs only add what is new, and continue one that was interrupted. Only administrators can "
         "make backups: use a token of one (--token-file), or run this on the machine of the node, "
         "as its user or as root.\n\n"
-        "In a bucket, and in a directory that was begun with --follow, --renew or --keep, each run "
-        "adds a point that can be restored. Other directories have only their last state.\n\n"
+        "Each run adds a point that can be restored for at least a week. A directory that 1.3.0 "
+        "or earlier began without points has only its last state.\n\n"
         "Exit status 9: the events of the node are saved, but another member cannot be reached or "
         "is ahead, so newer events may be missing.",
     .examples = {"weir backup /backup/weir", "weir backup s3://acme/weir --follow",
@@ -318,12 +318,13 @@ static int run_backup(struct cli *cli, int argc, char **argv)
         return backup_show(cli, plan->location, &plan->bucket, plan->format, options.stale_ms);
     }
     if ((plan->takes_over || options.generation != 0) && !backup_has_objects(plan->location)) {
-        cli_say("%s has no backup with generations: check the name. A plain directory cannot be "
-                "taken over, so name a new one",
+        cli_say("%s has no backup with generations: check the name. A backup without points "
+                "cannot be taken over, so name a new directory",
                 plan->location);
         return STATUS_NOT_FOUND;
     }
-    if (!plan->follows && !options.has_generations && !backup_has_objects(plan->location)) {
+    if (!plan->follows && !options.has_generations && !backup_has_objects(plan->location) &&
+        backup_dir_was_begun(plan->location)) {
         return add_files(cli, &options);
     }
     plan->bucket.writes = plan->bucket.is_private = plan->bucket.may_be_full = true;

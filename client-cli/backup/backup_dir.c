@@ -114,6 +114,17 @@ static bool lacks(const struct backup_dir *dir, const char *name)
     return faccessat(dir->fd, name, F_OK, 0) < 0 && errno == ENOENT;
 }
 
+bool backup_dir_was_begun(const char *path)
+{
+    struct backup_dir dir;
+    struct reason ignored;
+    bool was_begun = backup_dir_open_to_read(&dir, path, &ignored) == 0 &&
+                     !(lacks(&dir, BACKUP_LIST_NAME) && lacks(&dir, BACKUP_BEGUN_NAME) &&
+                       lacks(&dir, LOCK_NAME));
+    backup_dir_close(&dir);
+    return was_begun;
+}
+
 void backup_dir_release_if_unused(const struct backup_dir *dir)
 {
     assert(dir->lock_fd >= 0);

@@ -15,6 +15,9 @@ struct backup_dir {
     bool bypasses_cache; // lists and listed files are read from the disk, not from the page cache
 };
 
+// Whether a backup without points has been begun in the directory.
+bool backup_dir_was_begun(const char *path);
+
 // Opens a directory to add to it: creates it if it is missing, and keeps other runs out.
 // ERR_LOCKED, ERR_FOREIGN (it has something else), ERR_IO.
 int backup_dir_open(struct backup_dir *dir, const char *path, struct reason *reason) MUST_CHECK;

@@ -11,6 +11,7 @@ import re
 import shutil
 from typing import Any, NamedTuple
 
+from harness.backups import without_points
 from harness.cluster import Member, secret_env, wait_for_one_cluster
 from harness.http_requests import ask
 from harness.weir_test import (
@@ -167,11 +168,11 @@ def a_backup_is_continued_verified_and_restored_by_the_other_processor(folder: s
     for old, new in ((ARM, X86), (X86, ARM)):
         history = History()
         node = Node(f"{folder}/{old.name}", old).start()
-        backups = {f"{node.folder}/plain": (), f"{node.folder}/points": ("--keep", "7d")}
+        backups = (without_points(node.folder, "plain"), f"{node.folder}/points")
         for machine in (old, new):
             history.add(node, machine)
-            for backup, options in backups.items():
-                node.weir("backup", backup, *options, machine=machine, seconds=60)
+            for backup in backups:
+                node.weir("backup", backup, machine=machine, seconds=60)
         events = node.events()
         node.stop()
         env = {"PATH": f"{os.path.dirname(new.server)}:{os.environ['PATH']}"}

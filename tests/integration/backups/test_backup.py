@@ -1,12 +1,12 @@
 #!/usr/bin/env python3
-"""Backups of running nodes: complete, only what is new, and continued wherever one was ended."""
+"""Backups without points: complete, only what is new, and continued wherever one was ended."""
 
 import json
 import os
 import random
 import re
 
-from harness.backups import Relay
+from harness.backups import Relay, without_points
 from harness.cluster import Cluster, damage_tables
 from harness.cursors import bare
 from harness.data_files import copy_data
@@ -40,7 +40,7 @@ def administrator(server):
 
 @test
 def a_run_adds_what_is_new(folder):
-    server, path = Server(folder), os.path.join(folder, "backup")
+    server, path = Server(folder), without_points(folder, "backup")
     server.produce_lines("/a", [str(number) for number in range(1000)])
     there = add(server, path)["new_events"]
     expect(there >= 1000, "events are missing", there)
@@ -60,7 +60,7 @@ def a_run_adds_what_is_new(folder):
 @test
 def a_refused_run_neither_reserves_a_directory_nor_harms_a_backup(folder: str) -> None:
     server = Server(folder)
-    new, old = os.path.join(folder, "new"), os.path.join(folder, "old")
+    new, old = without_points(folder, "new"), without_points(folder, "old")
     shop = {"WEIR_TOKEN": server.weir("access", "add", "shop", "--read", "/a").stdout.strip()}
     add(server, old)
     before = sorted(os.listdir(old)), verify(old)
@@ -73,7 +73,7 @@ def a_refused_run_neither_reserves_a_directory_nor_harms_a_backup(folder: str) -
 
 @test
 def a_run_that_was_killed_is_continued(folder):
-    server, path = Server(folder), os.path.join(folder, "backup")
+    server, path = Server(folder), without_points(folder, "backup")
     fill(server, 8)
     root = administrator(server)
     relay = Relay(server.port, 4 << 20, closes=False)
@@ -94,7 +94,7 @@ def a_run_that_was_killed_is_continued(folder):
 @test
 def a_lost_node_is_replaced_by_another_member(folder):
     with Cluster(folder, 2) as cluster:
-        path = os.path.join(folder, "backup")
+        path = without_points(folder, "backup")
         fill(cluster[1], 4)
         fill(cluster[2], 4, "/b")
         root = administrator(cluster[1])
@@ -113,7 +113,7 @@ def a_lost_node_is_replaced_by_another_member(folder):
 
 @test
 def producers_go_on_meanwhile(folder):
-    server, path = Server(folder), os.path.join(folder, "backup")
+    server, path = Server(folder), without_points(folder, "backup")
     producers = [Producer(server, name, f"/{name}") for name in "abc"]
     for producer in producers:
         producer.process.stdout.wait_count(1000, 60)
@@ -130,7 +130,7 @@ def producers_go_on_meanwhile(folder):
 @test
 def a_full_disk_is_named_and_then_continued(folder):
     with small_disk(folder, ROOM_MB) as disk:
-        server, path = Server(folder), os.path.join(disk, "backup")
+        server, path = Server(folder), without_points(disk, "backup")
         fill(server, ROOM_MB - 2)
         other = os.path.join(disk, "other")
         with open(other, "wb") as file:
@@ -145,7 +145,7 @@ def a_full_disk_is_named_and_then_continued(folder):
 
 @test
 def damage_is_named_with_its_place(folder):
-    server, path = Server(folder), os.path.join(folder, "backup")
+    server, path = Server(folder), without_points(folder, "backup")
     fill(server, 1)
     add(server, path)
     seed = test_seed(18)
@@ -165,7 +165,7 @@ def damage_is_named_with_its_place(folder):
 
 @test
 def nothing_is_added_to_a_backup_that_lacks_a_file(folder):
-    server, path = Server(folder), os.path.join(folder, "backup")
+    server, path = Server(folder), without_points(folder, "backup")
     name = os.path.join(path, "000001.chunks")
     server.produce("/a", "1", "2")
     add(server, path)
@@ -193,7 +193,8 @@ def is_whole_or_gives_up(server, path):
 
 @test
 def what_a_damaged_node_still_has_is_saved(folder):
-    server, path = Server(folder, env={"WEIR_COMPRESSION": "none"}), os.path.join(folder, "backup")
+    server = Server(folder, env={"WEIR_COMPRESSION": "none"})
+    path = without_points(folder, "backup")
     fill(server, 8)
     server.restart()
     server.stop()
@@ -212,7 +213,7 @@ def what_a_damaged_node_still_has_is_saved(folder):
 
 @test
 def a_node_that_was_restored_needs_a_new_directory(folder):
-    server, path = Server(folder), os.path.join(folder, "backup")
+    server, path = Server(folder), without_points(folder, "backup")
     server.produce("/a", "1")
     server.stop()
     copy_data(server.data, os.path.join(folder, "copy"))
@@ -234,7 +235,7 @@ def only_a_backup_of_the_same_cluster_is_continued(folder):
     for name in folders:
         os.mkdir(name)
     servers = [Server(name) for name in folders]
-    path = os.path.join(folder, "backup")
+    path = without_points(folder, "backup")
     add(servers[0], path)
     result = servers[1].weir("backup", path, status=FAILED)
     expect("a backup of cluster 'weir' (" in result.stderr, "not refused", result)

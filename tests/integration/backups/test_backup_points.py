@@ -3,7 +3,9 @@
 
 import contextlib
 import glob
+import json
 import os
+import pathlib
 import random
 import re
 import select
@@ -15,7 +17,7 @@ import threading
 
 from harness.backups import (
     add_point, administrator, events_of, fill, follow, generations, head_of, points,
-    restored_events, run_restore, shift_times, time_text, verified,
+    restored_events, run_restore, shift_times, time_text, verified, without_points,
 )  # fmt: skip
 from harness.cluster import Cluster, damage_tables
 from harness.data_files import copy_data
@@ -159,7 +161,7 @@ def a_list_fails_when_the_last_point_is_stale(folder):
     expected = {"generation": 1, "first_point": first, "last_point": last["timestamp"]}
     expected.update(keep_ms=7 * 86400000, cluster=last["cluster"], held=False)
     expect_equal(row, {**expected, "objects": 2, "bytes": last["bytes"], "state": "complete"})
-    files = os.path.join(folder, "files")
+    files = without_points(folder, "files")
     node.weir("backup", files)
     for location in (path, files):
         expect("LAST POINT" in run_weir("backup", "--list", location, "--stale", "1h").stdout, "no")
@@ -169,9 +171,32 @@ def a_list_fails_when_the_last_point_is_stale(folder):
 
 
 @test
+def a_plain_backup_undoes_a_removal_and_later_drops_its_bytes(folder: str) -> None:
+    node, path = Server(folder, env={"WEIR_COMPRESSION": "none"}), os.path.join(folder, "backup")
+    node.produce("/a", "personal")
+    before = json.loads(node.weir("backup", path, "--output", "json").stdout)["timestamp"]
+    events = events_of(node)
+    node.weir("rm", "--namespace", "/a", "--yes")
+    node.weir("backup", path)
+    expect_equal(restored_events(folder, path, "--until", before), events, "the earlier point")
+    expect_equal(restored_events(folder, path), [], "the last point")
+
+    def is_saved() -> bool:
+        files = (file for file in pathlib.Path(path).rglob("*") if file.is_file())
+        return any(b"personal" in file.read_bytes() for file in files)
+
+    for _ in range(2):  # a week until the renewal, and a week until the deletion
+        expect(is_saved(), "the bytes have left too early")
+        for generation in pathlib.Path(path).glob("0*"):
+            shift_times(generation, -8)
+        node.weir("backup", path)
+    expect(not is_saved(), "the backup keeps the erased bytes")
+
+
+@test
 def mistakes_in_the_setup_end_a_follower_at_once(folder):
     node, path = start(folder)
-    files = os.path.join(folder, "files")
+    files = without_points(folder, "files")
     node.weir("backup", files)
     expect_said(node.weir("backup", files, "--follow", status=FAILED), "without points")
     expect_said(run_restore(files, path, "--until", "now", status=FAILED), "has no points")

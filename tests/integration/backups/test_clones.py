@@ -5,7 +5,7 @@ import os
 import shutil
 
 from harness.archives import LIMIT, data_of, events_of, keys, lines_of, wait_archived
-from harness.backups import add_point, follow, generations, points, restored_events
+from harness.backups import add_point, follow, generations, points, restored_events, without_points
 from harness.cluster import Cluster
 from harness.cursors import bare
 from harness.data_files import copy_data
@@ -164,7 +164,7 @@ def a_backup_of_a_later_clone_stops_until_a_reset(folder: str) -> None:
     path, plain, file = (os.path.join(folder, name) for name in ("points", "plain", "file"))
     high.produce("/sales/1", "high")
     add_point(high, path)
-    high.weir("backup", plain)
+    high.weir("backup", without_points(plain))
     high.weir("export", file)
     low.produce("/sales/1", "low")
     says(low.weir("backup", plain, status=FAILED), "is ahead of this node", "new directory")

@@ -6,6 +6,7 @@ import shutil
 import signal
 import subprocess
 
+from harness.backups import without_points
 from harness.cluster import Cluster
 from harness.data_files import copy_data
 from harness.small_disk import small_disk
@@ -93,7 +94,8 @@ def a_restored_node_has_everything_and_goes_on(folder):
 def a_restore_that_was_interrupted_is_not_started_but_repeated(folder):
     old = Server(folder)
     old.produce_lines("/a", [f"event {n}" for n in range(20000)])
-    backup = back_up(old, folder)
+    backup = without_points(folder, "backup")
+    old.weir("backup", backup)
     old.stop()
     with open(os.path.join(backup, "backup"), "rb") as file:
         begin = file.read() + b"\n"

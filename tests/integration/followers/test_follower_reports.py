@@ -189,7 +189,7 @@ def runs_from_a_timer_leave_nothing_that_could_go_silent(folder):
     node = Server(folder)
     node.produce("/in/a", "1")
     backups.add_point(node, f"{folder}/points")
-    node.weir("backup", f"{folder}/plain")
+    node.weir("backup", backups.without_points(folder, "plain"))
     clients = [Client(package, node) for package in PACKAGES]
     for client in clients:
         client.send("process", **COPY | {"position": f"/{client.package}"}, idle=1.5)

@@ -60,6 +60,14 @@ def fill(node, megabytes):
     node.produce_lines("/a", [text[at : at + 16384] for at in range(0, len(text), 16384)])
 
 
+def without_points(*parts: str) -> str:
+    """Makes a directory in which 1.3.0 has just begun a backup without points. Returns its path."""
+    path = os.path.join(*parts)
+    os.mkdir(path, 0o700)
+    os.close(os.open(os.path.join(path, "backup.lock"), os.O_CREAT, 0o600))
+    return path
+
+
 def follow(node, location, *options, env=None):
     arguments = ("-v", "backup", location, "--follow", "--every", "50ms", *options)
     return node.weir_start(*arguments, env=env)
@@ -72,7 +80,7 @@ def points(follower):
 
 def add_point(node, location, *options, env=None):
     """One run. Returns its summary."""
-    arguments = ("backup", location, "--keep", "7d", "--output", "json", *options)
+    arguments = ("backup", location, "--output", "json", *options)
     return json.loads(node.weir(*arguments, env=env, seconds=60).stdout)
 
 

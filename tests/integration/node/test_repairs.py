@@ -6,6 +6,7 @@ import shutil
 import signal
 from pathlib import Path
 
+from harness.backups import without_points
 from harness.data_files import files
 from harness.weir_test import READY, ROOT, SERVER, Process, Server, Skip, expect, expect_equal, main
 from harness.weir_test import test
@@ -35,6 +36,10 @@ def tear_log(server: Server) -> None:
 
 
 def writing_commands(place: Path) -> list[tuple[str, ...]]:
+    if not (place / "plain").exists():
+        plain, owner = Path(without_points(str(place), "plain")), place.stat()
+        for path in (plain, *plain.iterdir()):
+            os.chown(path, owner.st_uid, owner.st_gid)
     return [
         ("backup", f"{place}/plain"),
         ("backup", f"{place}/points", "--keep", "1d"),

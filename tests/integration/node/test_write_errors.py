@@ -7,6 +7,7 @@ import random
 import shutil
 import subprocess
 
+from harness.backups import without_points
 from harness.weir_test import (
     CLI,
     ENVIRONMENT,
@@ -120,7 +121,7 @@ def expect_whole(server, path):
 def a_backup_fails_with_its_disk_and_keeps_no_unsynced_file(folder):
     failing, server = failing_calls(folder), filled_server(folder)
     for call in ("range", "sync", "close"):
-        path = os.path.join(folder, call)
+        path = without_points(folder, call)
         result = server.weir("backup", path, env=failing(call, EIO, ".chunks"), status=FAILED)
         expect("Input/output error" in result.stderr, "the cause is not named", result)
         expect("000001.chunks" not in os.listdir(path), f"the file is kept after {call}")
@@ -130,7 +131,7 @@ def a_backup_fails_with_its_disk_and_keeps_no_unsynced_file(folder):
 
 @test
 def a_list_that_is_not_written_fails_the_run_and_spares_the_old_backup(folder):
-    failing, server, path = failing_calls(folder), Server(folder), os.path.join(folder, "backup")
+    failing, server, path = failing_calls(folder), Server(folder), without_points(folder, "backup")
     server.weir("backup", path)
     for call, end in (("sync", ".tmp"), ("close", ".tmp"), ("sync", "/")):
         server.produce("/a", "x")
@@ -142,7 +143,7 @@ def a_list_that_is_not_written_fails_the_run_and_spares_the_old_backup(folder):
 
 @test
 def verifying_reads_the_disk(folder):
-    failing, server, path = failing_calls(folder), Server(folder), os.path.join(folder, "backup")
+    failing, server, path = failing_calls(folder), Server(folder), without_points(folder, "backup")
     server.produce("/a", "x" * 200)
     server.weir("backup", path)
     run_weir("backup", "--verify", path, env=failing("sync", EROFS, ".chunks"))
@@ -155,10 +156,10 @@ def verifying_reads_the_disk(folder):
 def a_file_of_an_interrupted_run_is_read_from_the_disk(folder):
     failing, server = failing_calls(folder), Server(folder)
     server.produce("/a", "x" * 200)
-    whole = os.path.join(folder, "whole")
+    whole = without_points(folder, "whole")
     events = json.loads(server.weir("backup", whole, "--output", "json").stdout)["new_events"]
     for call, error, status in (("disk", 0, 0), ("sync", EIO, FAILED)):
-        path = os.path.join(folder, call)
+        path = without_points(folder, call)
         server.weir("backup", path, env=failing("sync", -1, ".chunks"), status=FAILED)
         shutil.copy(os.path.join(whole, "000001.chunks"), path)
         arguments = ("backup", path, "--output", "json")
@@ -172,9 +173,9 @@ def a_file_of_an_interrupted_run_is_read_from_the_disk(folder):
 def a_share_without_some_syncs_takes_backups_and_exports(folder):
     failing, server = failing_calls(folder), filled_server(folder)
     for call, error, end in (("sync", EINVAL, "/"), ("range", ENOSYS, ".chunks")):
-        path = os.path.join(folder, call)
-        server.weir("backup", path, env=failing(call, error, end))
-        expect_whole(server, path)
+        for path in (os.path.join(folder, call), without_points(folder, f"old-{call}")):
+            server.weir("backup", path, env=failing(call, error, end))
+            expect_whole(server, path)
     server.weir("export", os.path.join(folder, "export"), env=failing("sync", EINVAL, "/"))
 
 

@@ -14,7 +14,7 @@ import sys
 import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
-from harness.backups import Relay, run_restore
+from harness.backups import Relay, run_restore, without_points
 from harness.cluster import Cluster, damage_tables
 from harness.http_requests import ask, post
 from readers import GONE, FileReader, LinesReader, Readers
@@ -434,7 +434,7 @@ def workers_are_told_after_a_restore_that_ends_at_damage_before_the_removal(fold
 
 @slow_test
 def workers_are_told_after_a_restore_that_has_a_hole_without_its_removal(folder):
-    plain, points = os.path.join(folder, "plain"), os.path.join(folder, "points")
+    plain, points = without_points(folder, "plain"), os.path.join(folder, "points")
     with Cluster(folder, 3) as cluster:
         for name, pattern in (("losers", "/a/*"), ("others", "/a/kept")):
             cluster[1].weir("subscriptions", "create", name, "-n", pattern, "--from", "beginning")
@@ -457,7 +457,7 @@ def workers_are_told_after_a_restore_that_has_a_hole_without_its_removal(folder)
 @slow_test
 def workers_miss_nothing_unnoticed_after_a_backup_that_changed_nodes(folder):
     """Node 1 is lost after it has sent a hole, and node 2 lacks the removal."""
-    plain, points = os.path.join(folder, "plain"), os.path.join(folder, "points")
+    plain, points = without_points(folder, "plain"), os.path.join(folder, "points")
     with Cluster(folder, 2) as cluster:
         cluster[1].weir("subscriptions", "create", "losers", "-n", "/a/*", "--from", "beginning")
         cluster[1].produce("/a/user", "removed")

@@ -10,7 +10,7 @@ import random
 import shutil
 
 from harness import metrics
-from harness.backups import run_restore
+from harness.backups import run_restore, without_points
 from harness.cluster import Cluster, Member
 from harness.data_files import contents
 from harness.http_requests import post
@@ -353,7 +353,7 @@ def claim_format_3(location):
 
 @test
 def a_backup_that_claims_too_low_a_format_keeps_its_timers(folder):
-    server, location = Member(folder).start(), os.path.join(folder, "backup")
+    server, location = Member(folder).start(), without_points(folder, "backup")
     server.produce("/t/a", "x", options=("--delay", "1h"))
     timers = waiting(server)
     server.weir("backup", location)
