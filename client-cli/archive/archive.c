@@ -178,6 +178,9 @@ int archive_read_last(struct archive *archive)
         archive_name_format((struct archive_name){0}, start);
         outcome = read_key(archive, files.count > 0 ? files.entries[files.count - 1].key : start);
     }
+    if (outcome == 0) {
+        bucket_set_model(archive->bucket, archive->key);
+    }
     if (outcome == ARCHIVE_END && files.count > 0) {
         outcome = archive_fail(
             archive, ERR_NOT_FOUND, "%s/%s was deleted a moment ago: run the command again",

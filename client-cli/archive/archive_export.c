@@ -102,6 +102,7 @@ int exporter_put_file(struct exporter *exporter, const char *cursor, uint32_t ne
     if (outcome != 0) {
         return outcome > 0 ? OVERTAKEN : archive_fail_with(&exporter->archive, outcome, &reason);
     }
+    bucket_set_model(exporter->archive.bucket, key);
     if (exporter->cli->connection.is_verbose) {
         progress_clear(&exporter->archive.progress);
         cli_say_verbose(exporter->cli, "%s/%s has %" PRIu64 " event%s", location_of(exporter), key,

@@ -327,7 +327,7 @@ static int run_backup(struct cli *cli, int argc, char **argv)
         backup_dir_was_begun(plan->location)) {
         return add_files(cli, &options);
     }
-    plan->bucket.writes = plan->bucket.is_private = plan->bucket.may_be_full = true;
+    plan->bucket.writes = plan->bucket.may_be_full = true;
     plan->bucket.is_retried = plan->follows;
     return options.generation != 0 ? backup_takeover_delete(cli, plan, options.generation)
                                    : backup_follow(cli, plan);

@@ -8,7 +8,8 @@ struct bucket {
     struct bucket_options options;
     char *location;
     struct progress *progress;
-    bool is_open; // bucket_open has succeeded
+    char model[BUCKET_KEY_SIZE]; // see bucket_set_model; empty: none
+    bool is_open;                // bucket_open has succeeded
     const struct backend *backend;
     void *state; // the backend's
     // The queue of keys to fetch, each with its NUL. The first `taken` bytes are done.

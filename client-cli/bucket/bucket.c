@@ -3,6 +3,7 @@
 #include "client-cli/bucket/bucket.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "client-cli/bucket/backend.h"
@@ -117,6 +118,12 @@ void bucket_forget_reporter(struct bucket *bucket)
 void bucket_set_progress(struct bucket *bucket, struct progress *progress)
 {
     bucket->progress = progress;
+}
+
+void bucket_set_model(struct bucket *bucket, const char *key)
+{
+    assert(listing_is_key(key, false));
+    snprintf(bucket->model, sizeof bucket->model, "%s", key);
 }
 
 int bucket_failed(const struct cli *cli, int err, const struct reason *reason)

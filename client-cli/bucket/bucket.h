@@ -30,7 +30,6 @@ struct bucket_options {
     // Set by the command.
     bool writes;         // create the directory, or check that the store has conditional puts
     bool may_be_full;    // that check waits for the first put, so that deleting works without it
-    bool is_private;     // only the owner may read new files and directories
     bool follows;        // once open, retry through an outage without end, and say so on stderr
     bool is_retried;     // once open, the caller tries again after ERR_CONNECT, so give no advice
     bool bypasses_cache; // read the files of a directory from the disk, not from the page cache
@@ -58,6 +57,10 @@ const char *bucket_location(const struct bucket *bucket);
 
 // The line of progress to clear before the bucket reports an outage. NULL: none.
 void bucket_set_progress(struct bucket *bucket, struct progress *progress);
+
+// In a directory, new files and folders are for their owner alone. After this call they get the
+// permissions of this object instead, while it exists. The umask still applies.
+void bucket_set_model(struct bucket *bucket, const char *key);
 
 // Call it before the reporter of the options is closed. Accepts NULL.
 void bucket_forget_reporter(struct bucket *bucket);

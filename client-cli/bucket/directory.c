@@ -37,9 +37,18 @@ static struct file_owner owner_of(const struct bucket *bucket)
     return ((const struct directory *)bucket->state)->owner;
 }
 
-static mode_t mode_of(const struct bucket *bucket, mode_t mode)
+static mode_t file_mode_of(const struct bucket *bucket)
 {
-    return bucket->options.is_private ? mode & S_IRWXU : mode;
+    struct stat model;
+    bool has_model = fstatat(root_of(bucket), bucket->model, &model, 0) == 0;
+    return 0600 | (has_model ? model.st_mode & 0066 : 0);
+}
+
+// Everyone who may read the files may enter their folders.
+static mode_t folder_mode_of(const struct bucket *bucket)
+{
+    mode_t mode = file_mode_of(bucket);
+    return mode | (mode & 0444) >> 2;
 }
 
 // Turns errno into a reason.
@@ -142,7 +151,7 @@ static int open_directory(struct bucket *bucket, struct reason *reason)
     directory->owner = file_owner_of_directory(bucket->location, NULL);
     WRITE_AS(directory->owner);
     bool writes = bucket->options.writes;
-    if (writes && mkdir(bucket->location, mode_of(bucket, 0777)) < 0 && errno != EEXIST) {
+    if (writes && mkdir(bucket->location, 0700) < 0 && errno != EEXIST) {
         return fail_with_errno(bucket, "create", "", reason);
     }
     directory->fd = open(bucket->location, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -168,7 +177,7 @@ static bool make_folders(const struct bucket *bucket, const char *key)
     for (const char *slash = strchr(key, '/'); slash; slash = strchr(slash + 1, '/')) {
         char folder[BUCKET_KEY_SIZE];
         snprintf(folder, sizeof folder, "%.*s", (int)(slash - key), key);
-        if (mkdirat(root_of(bucket), folder, mode_of(bucket, 0777)) < 0 && errno != EEXIST) {
+        if (mkdirat(root_of(bucket), folder, folder_mode_of(bucket)) < 0 && errno != EEXIST) {
             return false;
         }
     }
@@ -192,7 +201,7 @@ static bool put_once(const struct bucket *bucket, const char *key, struct bytes 
         return false;
     }
     snprintf(hidden, sizeof hidden, HIDDEN_PREFIX "%016" PRIx64, number);
-    int fd = openat(root, hidden, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode_of(bucket, 0666));
+    int fd = openat(root, hidden, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, file_mode_of(bucket));
     if (fd < 0) {
         return false;
     }

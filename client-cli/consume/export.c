@@ -207,7 +207,7 @@ static int open_file(const char *path, struct place *place)
 {
     struct stat file;
     WRITE_AS(file_owner_of_file(path));
-    int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0666);
+    int fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     if (fd < 0 && errno == EISDIR) {
         cli_say("cannot write %s: %s; name a file, or add a slash for an archive", path,
                 strerror(errno));

@@ -5,10 +5,12 @@ import datetime
 import gzip
 import json
 import os
+import pathlib
 import re
 import shutil
 import signal
 import subprocess
+import tempfile
 
 from harness.archives import LIMIT, all_lines, data_of, events_of, keys, lines_of, wait_archived
 from harness.pages import Section
@@ -106,6 +108,35 @@ def an_archive_continues_and_is_imported(folder):
     target.weir("import", archive.rstrip("/"))
     says(target.weir("import", archive), "0 events imported, 10 were there already")
     expect_equal(contents(target), contents(server))
+
+
+def modes_in(archive):
+    paths = pathlib.Path(archive).rglob("*")
+    return {(path.is_dir(), path.stat().st_mode & 0o777) for path in paths}
+
+
+@test
+def new_exports_are_private_and_existing_ones_keep_their_modes(folder):
+    server, archive = setting(folder)
+    file, prepared = pathlib.Path(folder, "events.json"), pathlib.Path(folder, "prepared")
+    os.umask(0o022)
+    prepared.mkdir()
+    for location in archive, f"{prepared}/":
+        export_each(server, location, "a", "b")
+        expect_equal(modes_in(location), {(True, 0o700), (False, 0o600)}, location)
+    expect_equal(os.stat(archive).st_mode & 0o777, 0o700, "the archive's mode")
+    server.weir("export", str(file))
+    expect_equal(file.stat().st_mode & 0o777, 0o600, "the file's mode")
+
+    old, shared = node_with_times(tempfile.mkdtemp(dir=folder), f"{day_of(3)}T10:00:00.000Z")
+    old.weir("export", shared, *CLICKS)
+    subprocess.run(["chmod", "-R", "g+rX", shared, file], check=True)
+    export_each(old, shared, "c", "d")
+    expect(len({os.path.dirname(key) for key in keys(shared)} - {""}) > 1, "no new folder")
+    expect_equal(modes_in(shared), {(True, 0o750), (False, 0o640)}, "the shared archive")
+    server.produce("/clicks/a", "e")
+    server.weir("export", str(file))
+    expect_equal(file.stat().st_mode & 0o777, 0o640, "the shared file's mode")
 
 
 @test
