@@ -251,7 +251,7 @@ static const struct option_row rows[] = {
      AS_NAMESPACE(struct options, name), .label = "-n", .is_usual = true},
     {"data", 'd', "DATA", NULL,
      "The body of an event; repeatable: several are stored together or not at all (default: one "
-     "event without a body)",
+     "event without a body, if nothing is piped in)",
      .set = add_data, .is_usual = true},
     {"file", 0, "FILE|-", NULL, "Make one event of a whole file; - is standard input",
      AS_TEXT(struct options, file), .is_once = true, .complete = COMPLETE_FILE, .is_usual = true},
@@ -610,14 +610,6 @@ static int produce(const struct cli *cli, const struct options *options,
     return status;
 }
 
-static void warn_of_unread_input(const struct options *options)
-{
-    if (options->data_count == 0 && !options->file && produce_file_is_waiting()) {
-        cli_say("the event is empty: standard input was not read. To store it, use --file - (one "
-                "event) or --lines - (one event per line). If it should be empty, use -d ''");
-    }
-}
-
 // One event of a file, or those of -d.
 static int produce_all(const struct cli *cli, const struct options *options,
                        struct weir_draft *drafts, size_t count)
@@ -631,9 +623,6 @@ static int produce_all(const struct cli *cli, const struct options *options,
         status = produce(cli, options, drafts, count);
     } else if (err != ERR_CLOSED) {
         cli_say("%s", reason.text);
-    }
-    if (status == 0 && !options->produce.is_quiet && !options->produce.is_stream) {
-        warn_of_unread_input(options);
     }
     buffer_deinit(&data);
     return status;
@@ -678,6 +667,10 @@ static int run(struct cli *cli, int argc, char **argv)
     size_t count = options.data_count > 0 ? options.data_count : 1;
     fill_drafts(&options, drafts, count);
     int status = check_drafts(&options, drafts, count);
+    if (status == 0 && options.data_count == 0 && !options.file && !options.produce.is_stream) {
+        status = produce_file_refuse_unread(
+            cli, "--file - for one event, --lines - for an event per line");
+    }
     status = status != 0 ? status : produce_all(cli, &options, drafts, count);
     free(options.data);
     free(drafts);

@@ -9,7 +9,7 @@
 
 #include "proto/base/limits.h"
 
-enum { READ_BYTES = 256 * 1024 };
+enum { READ_BYTES = 256 * 1024, INPUT_END_TIMEOUT_MS = 1000 };
 
 static int read_all(int fd, const char *name, const volatile sig_atomic_t *signal,
                     struct buffer *out, struct reason *reason)
@@ -56,17 +56,37 @@ int produce_file_read(const char *path, const volatile sig_atomic_t *signal, str
     return err;
 }
 
-bool produce_file_is_waiting(void)
+// The writer of a pipe may start after its reader, so only the pipe's end proves that it is empty.
+// Terminals and /dev/null do not count.
+static bool may_have_input(void)
 {
     struct stat status;
-    int waiting = 0;
     if (fstat(STDIN_FILENO, &status) != 0) {
         return false;
     }
     if (S_ISREG(status.st_mode)) {
-        return lseek(STDIN_FILENO, 0, SEEK_CUR) < status.st_size;
+        char byte;
+        return pread(STDIN_FILENO, &byte, 1, lseek(STDIN_FILENO, 0, SEEK_CUR)) > 0;
     }
-    // Terminals and /dev/null do not count. At the end of a pipe nothing waits.
-    return (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode)) &&
-           ioctl(STDIN_FILENO, FIONREAD, &waiting) == 0 && waiting > 0;
+    if (!S_ISFIFO(status.st_mode) && !S_ISSOCK(status.st_mode)) {
+        return false;
+    }
+    struct pollfd polled = {.fd = STDIN_FILENO, .events = POLLIN};
+    int waiting = 0;
+    return poll(&polled, 1, INPUT_END_TIMEOUT_MS) != 1 ||
+           (ioctl(STDIN_FILENO, FIONREAD, &waiting) == 0 && waiting > 0);
+}
+
+int produce_file_refuse_unread(const struct cli *cli, const char *readers)
+{
+    if (!may_have_input()) {
+        return 0;
+    }
+    if (*cli->signal) {
+        return cli_status_of_signal(cli);
+    }
+    cli_say("standard input has data or is still open, but no option reads it, so nothing was "
+            "stored: add %s, or -d '' for an event without a body",
+            readers);
+    return STATUS_USAGE;
 }

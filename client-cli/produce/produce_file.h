@@ -3,6 +3,7 @@
 
 #include <signal.h>
 
+#include "client-cli/common/command.h"
 #include "proto/base/bytes.h"
 
 // Reads all of it; "-" is standard input. ERR_IO and ERR_MEMORY with a reason; ERR_LIMIT with one
@@ -10,6 +11,7 @@
 int produce_file_read(const char *path, const volatile sig_atomic_t *signal, struct buffer *out,
                       struct reason *reason) MUST_CHECK;
 
-// Whether somebody has put something into standard input, which nobody has read. Reads nothing and
-// never waits.
-bool produce_file_is_waiting(void);
+// For a command line that names no data. Returns 0 if standard input has none either. Otherwise
+// suggests the options `readers`, and returns the exit status. Consumes nothing, and waits up to
+// a second for a pipe to end.
+int produce_file_refuse_unread(const struct cli *cli, const char *readers) MUST_CHECK;

@@ -282,11 +282,12 @@ static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {.format = FORMAT_DATA, .timeout_ms = REPLIES_TIMEOUT_MS};
     command_parse(&command_request, cli, argc, argv, &options);
-    if (!options.file && !options.data && produce_file_is_waiting()) {
-        cli_remark(cli, "standard input is not read: add --file - to send it");
+    if (options.data) {
+        return send_and_wait(cli, &options, bytes_of_text(options.data));
     }
     if (!options.file) {
-        return send_and_wait(cli, &options, bytes_of_text(options.data ? options.data : ""));
+        int refusal = produce_file_refuse_unread(cli, "--file - to send it");
+        return refusal != 0 ? refusal : send_and_wait(cli, &options, bytes_of_text(""));
     }
     struct buffer data = {0};
     struct reason reason = {0};

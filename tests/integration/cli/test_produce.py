@@ -64,36 +64,32 @@ def what_is_too_large_or_missing_is_named(folder):
 
 
 @test
-def an_empty_event_beside_unread_input_is_said(folder):
+def unread_input_is_refused_unless_the_data_is_named(folder):
     server = Server(folder)
-    path = os.path.join(folder, "input")
-    with open(path, "w", encoding="utf-8") as file:
-        file.write("hello\n")
 
-    def said(*options, pipe=b"hello\n"):
-        readable, writable = os.pipe()
-        os.write(writable, pipe)
-        texts = []
-        for stdin in (readable, os.open(path, os.O_RDONLY) if pipe else subprocess.DEVNULL):
-            process = server.weir_start("produce", "-n", "/a", *options, stdin=stdin)
-            expect_equal(process.wait(), 0, "exit status")
-            texts.append("--file -" in process.stderr.text())
-        os.close(writable)
-        expect_equal(os.read(readable, 100) if pipe else b"", pipe, "what is left in the pipe")
-        os.close(readable)
-        return texts
+    def run(before, words):
+        ended = shell(server, f'cd "{folder}"; {before} "$WEIR" {words}')
+        expect((ended.returncode == USAGE) == ("--file -" in ended.stderr), "the remedy", ended)
+        return ended.returncode
 
-    expect_equal(said(), [True, True], "with input")
-    expect_equal(said(pipe=b""), [False, False], "without input")
-    for options in (("-d", ""), ("-d", "x"), ("--quiet",)):
-        expect_equal(said(*options), [False, False], f"with {options}")
+    shell(server, f'cd "{folder}"; echo hello >full; : >empty; mkfifo silent')
+    for before in "echo hello |", "<full", "</proc/version", "0<>silent":
+        for words in "produce -n /a --quiet", "request -n /a":
+            expect_equal(run(before, words), USAGE, f"{before} {words}")
+    expect_equal(server.events(), [], "events after the refusals")
+    for before in "true |", "<empty", "</dev/null", "<&-", "exec <full; read -r line;":
+        expect_equal(run(before, "produce -n /a"), 0, before)
+    expect_equal(run("echo hello |", "produce -n /a -d ''"), 0, "with -d ''")
+    keyboard, terminal = os.openpty()
+    os.write(keyboard, b"the next command\n")
+    expect_equal(server.weir_start("produce", "-n", "/a", stdin=terminal).wait(), 0, "a terminal")
+    expect_equal(data(server.events()), [""] * 7, "events")
     script = f'while read -r line; do "{CLI}" produce -n /loop -d "$line"; done'
     env = {**ENVIRONMENT, **server.client_env()}
-    ended = subprocess.run(
+    subprocess.run(
         ["sh", "-c", script], input=b"1\n2\n3\n", env=env, capture_output=True, timeout=60,
         check=True,
     )  # fmt: skip
-    expect(b"--file" not in ended.stderr, "a loop is warned", ended.stderr)
     expect_equal(data(server.events("-n", "/loop")), ["1", "2", "3"], "events of the loop")
 
 
