@@ -45,20 +45,13 @@ static struct reply_policies read_policies(const struct weir_result *listed, con
 {
     struct reply_policies found = {.age_ms = UINT64_MAX};
     const struct weir_policy *policy;
-    while (listed && listed->err == 0 && weir_result_policy(listed, &policy) == 0) {
+    while (weir_result_policy(listed, &policy) == 0) {
         if (policy->age_ms != 0 && policy->age_ms < found.age_ms) {
             found.age_ms = policy->age_ms;
         }
         found.has_exact |= bytes_equal(bytes_from(policy->pattern), bytes_of_text(pattern));
     }
     return found;
-}
-
-static int ask_for_list(struct weir *weir, const char *name, uint64_t *ticket_out)
-{
-    const struct weir_retention_action list = {
-        .size = sizeof list, .kind = WEIR_RETENTION_LIST, .pattern = name};
-    return weir_retention(weir, &list, NULL, ticket_out);
 }
 
 static int refuse_start(const struct gateway_options *options, const struct reply_pattern *pattern,
@@ -100,7 +93,9 @@ static int ensure_policy(const struct cli *cli, const struct gateway_options *op
     }
     const struct weir_result *result;
     uint64_t ticket = 0;
-    int err = ask_for_list(weir, options->reply_name, &ticket);
+    const struct weir_retention_action list = {
+        .size = sizeof list, .kind = WEIR_RETENTION_LIST, .pattern = options->reply_name};
+    int err = weir_retention(weir, &list, NULL, &ticket);
     status = cli_answer(cli, weir, err, ticket, &result);
     if (status != 0) {
         return status;
@@ -152,30 +147,4 @@ int expiry_ensure_policy(const struct cli *cli, const struct gateway_options *op
     }
     weir_free(weir);
     return status;
-}
-
-void expiry_ask(const struct cli *cli, const struct gateway_options *options, struct weir *weir)
-{
-    assert(options->expire_ms == 0);
-    uint64_t ticket;
-    if (ask_for_list(weir, options->reply_name, &ticket) != 0) {
-        expiry_warn(cli, options, NULL);
-    }
-}
-
-void expiry_warn(const struct cli *cli, const struct gateway_options *options,
-                 const struct weir_result *listed)
-{
-    if (options->ttl_ms == 0) {
-        cli_remark(cli,
-                   "requests stay in %s: a worker may run them after their clients have left, and "
-                   "a new subscription runs them all again; use --expire 1m",
-                   options->name);
-    }
-    if (read_policies(listed, "").age_ms == UINT64_MAX) {
-        cli_remark(cli, "replies stay in %s, with their cookies%s; use --expire %s",
-                   options->reply_name,
-                   listed && listed->err == 0 ? "" : ", unless a policy removes them",
-                   options->ttl_ms == 0 ? "1m" : "instead of --ttl");
-    }
 }

@@ -27,7 +27,7 @@ struct gateway_options {
     uint64_t timeout_ms;
     uint64_t client_timeout_ms;
     uint64_t ttl_ms;    // of requests: from --ttl or --expire
-    uint64_t expire_ms; // the age at which replies go; 0 without --expire
+    uint64_t expire_ms; // the age at which replies go; 0: never
     const char *expire_text;
     uint32_t waiting_max;
     uint32_t buffer_mb_max;

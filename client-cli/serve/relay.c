@@ -104,14 +104,10 @@ int relay_open(struct relay *relay, const struct cli *cli, const struct gateway_
     if (status == 0) {
         status = follow_replies(relay);
     }
-    if (status != 0) {
-        return status;
+    if (status == 0 && options->expire_ms != 0) {
+        status = expiry_ensure_policy(cli, options);
     }
-    if (options->expire_ms != 0) {
-        return expiry_ensure_policy(cli, options);
-    }
-    expiry_ask(cli, options, relay->weir);
-    return 0;
+    return status;
 }
 
 // Frees the early replies that cannot belong to a request after this ticket.
@@ -273,8 +269,6 @@ int relay_turn(struct relay *relay)
         } else if (notice->kind == WEIR_NOTICE_PRODUCED) {
             on_produced(relay, notice->produced);
             drop_early(relay, notice->produced->ticket);
-        } else if (notice->kind == WEIR_NOTICE_RESULT) {
-            expiry_warn(relay->cli, relay->options, notice->result);
         } else if (notice->kind == WEIR_NOTICE_END) {
             return fail_subscription(relay, notice->end);
         } else if (notice->kind == WEIR_NOTICE_CONNECTED) {

@@ -1,5 +1,5 @@
 // Requests are stored for all readers of their namespace, so by default they keep only headers that
-// hold no secrets. They have no default time to live, because that needs the right to trim.
+// hold no secrets. --expire has no default: removing needs rights, and keeping stores passwords.
 
 #include "client-cli/serve/serve.h"
 
@@ -66,20 +66,26 @@ static void set_listen(void *input, const char *text, struct option_parser *pars
     }
 }
 
+static uint64_t parse_ttl(const char *text, const char *alternative, struct option_parser *parser)
+{
+    uint64_t ms = 0;
+    if (!parse_duration_ms(text, &ms) || !ttl_is_valid(ms)) {
+        option_refuse(parser, "%s: '%s' is not a duration " TTL_RANGE_TEXT " (90s, 1h, 7d)%s",
+                      parser->label, text, alternative);
+    }
+    return ms;
+}
+
 static void set_ttl(void *input, const char *text, struct option_parser *parser)
 {
     struct gateway_options *options = input;
-    if (!parse_duration_ms(text, &options->ttl_ms) || !ttl_is_valid(options->ttl_ms)) {
-        option_refuse(parser, "%s: '%s' is not a duration " TTL_RANGE_TEXT " (90s, 1h, 7d)",
-                      parser->label, text);
-    }
+    options->ttl_ms = parse_ttl(text, "", parser);
 }
 
 static void set_expire(void *input, const char *text, struct option_parser *parser)
 {
     struct gateway_options *options = input;
-    set_ttl(input, text, parser);
-    options->expire_ms = options->ttl_ms;
+    options->expire_ms = strcmp(text, "never") == 0 ? 0 : parse_ttl(text, " or never", parser);
     options->expire_text = text;
 }
 
@@ -99,8 +105,16 @@ static void complete_options(void *input, struct option_parser *parser)
     if (!options->listen.port[0]) {
         option_refuse(parser, "missing port: --listen [HOST:]PORT");
     }
-    if (options->expire_ms != 0 && option_value(parser, "ttl")) {
-        option_refuse(parser, "--expire cannot be combined with --ttl: it removes requests too");
+    if (!options->expire_text) {
+        option_refuse(parser, "missing --expire: requests and replies are stored, with any "
+                              "passwords in them. Remove them with --expire 1m, or keep them with "
+                              "--expire never");
+    }
+    if (options->expire_ms != 0 && options->ttl_ms != 0) {
+        option_refuse(parser, "--ttl needs --expire never: a duration there removes requests too");
+    }
+    if (options->expire_ms != 0) {
+        options->ttl_ms = options->expire_ms;
     }
     if (options->expire_ms != 0 && options->expire_ms < options->timeout_ms) {
         option_refuse(parser, "--expire is shorter than --timeout, so a request could go while its "
@@ -116,6 +130,8 @@ static void complete_options(void *input, struct option_parser *parser)
     }
 }
 
+static const struct option_choice expire_choices[] = {{"never"}, {0}};
+
 static const struct option_row rows[] = {
     {"namespace", 'n', "NS", NULL, "Namespace for the requests",
      AS_NAMESPACE(struct gateway_options, name), .label = "-n", .is_usual = true, .is_once = true},
@@ -127,13 +143,13 @@ static const struct option_row rows[] = {
      AS_NAMESPACE(struct gateway_options, reply_name)},
     {"timeout", 0, "DURATION", NULL, "Wait this long for a reply (default: 5s)",
      AS_DURATION(struct gateway_options, timeout_ms, 1, INT32_MAX), .is_usual = true},
-    {"expire", 0, "DURATION", NULL,
-     "Remove requests and replies after this time. Needs an age policy for the namespace of the "
-     "replies, and sets a lasting one if that is still empty",
-     .set = set_expire, .is_usual = true},
+    {"expire", 0, "DURATION|never", NULL,
+     "Remove requests and replies after this time; required. A duration needs an age policy for "
+     "the namespace of the replies, and sets a lasting one if that is still empty",
+     .set = set_expire, .choices = expire_choices, .is_usual = true},
     {"ttl", 0, "DURATION", NULL,
-     "Remove only requests after this time. While access is on, this and --expire need the right "
-     "--trim",
+     "With --expire never: remove only requests after this time. While access is on, either "
+     "duration needs the right --trim",
      .set = set_ttl},
     {"allow-host", 0, "NAME", NULL, "Accept this host name, or * for all; repeatable",
      .set = add_host},

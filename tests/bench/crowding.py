@@ -150,7 +150,7 @@ def measure_visitor(run: Any) -> None:
 def start_serve(server: Any, stack: contextlib.ExitStack) -> tuple[str, int]:
     with socket.create_server(("127.0.0.1", 0)) as probe:
         address = probe.getsockname()
-    command = server.client_command("serve", "-n", "/web", "--listen", address[1])
+    command = server.client_command("serve", "-n/web", "--listen", address[1], "--expire=never")
     process = stack.enter_context(subprocess.Popen(command, stderr=subprocess.PIPE, text=True))
     stack.callback(process.kill)
     if not any("serving /web" in line for line in process.stderr or ()):

@@ -29,7 +29,7 @@ class Site:
 
     def __init__(self, node: Server, *options: str, env: dict[str, str] | None = None) -> None:
         self.node, self.port, self.taken = node, free_port(), 0
-        usual = ("-n", "/web", "--listen", str(self.port), "--timeout", "60s")
+        usual = ("-n", "/web", "--listen", str(self.port), "--timeout", "60s", "--expire=never")
         self.process = node.weir_start("serve", *usual, *options, env=env)
         self.process.stderr.wait_line("serving /web at http://127.0.0.1:", 30)
 
@@ -298,7 +298,7 @@ def a_visitor_does_not_displace_a_connection_whose_request_is_unread(folder: str
     log = os.open(path, os.O_RDWR | os.O_NONBLOCK)
     process = Process(
         [CLI, "serve", "-v", "-n", "/web", "--listen", str(port), "--max-waiting", "1"]
-        + ["--client-timeout", "10m"],
+        + ["--client-timeout", "10m", "--expire", "never"],
         env=Server(folder).client_env(None),
         prefix=("sh", "-c", 'exec "$@" 2>"$0"', path),
     )
@@ -374,7 +374,8 @@ def rights_and_the_port_are_checked_at_the_start(folder: str) -> None:
     node.weir("access", "on")
     site = Site(node, "--ttl", "1h", env=envs["nothing"])
     for lacking, env in envs.items():
-        ended = node.weir("serve", "-n/web", f"--listen={site.port}", "--ttl=1h", env=env, status=1)
+        options = ("-n/web", f"--listen={site.port}", "--expire=never", "--ttl=1h")
+        ended = node.weir("serve", *options, env=env, status=1)
         expect((lacking if lacking in rights else "in use") in ended.stderr, lacking, ended)
     waiting = site.send()
     stored = node.weir("consume", "-n/web", "--tail", "--limit=1", "-ojson", env=admin).json_lines()
@@ -396,7 +397,6 @@ def requests_and_the_replies_of_all_workers_expire(folder: str) -> None:
     site = Site(node, "--expire", "3s", "--timeout", "3s").echo()
     wait_until(lambda: site.status("POST", body="old") == 200, "a reply", 60)
     site.stop()
-    expect("stay in" not in site.process.stderr.text(), "it warns", site.process.stderr.text())
     post(node, "/events/web/reply")
     wait_until(lambda: not node.events("-n", "/web", "-n", "/web/reply"), "all have expired", 90)
     renamed = node.weir(*"exec --subscription renamed -n /web --stop-when-empty -- cat".split())
@@ -453,27 +453,20 @@ def expire_needs_a_policy_that_the_token_can_see(folder: str) -> None:
     for env in blind, seeing:
         said = node.weir(*serve, env=env, status=1).stderr
         expect("weir retention set '/web/reply' --age 1m" in said, "no remedy", said)
-    Site(node, env=blind).process.stderr.wait_line("replies stay .* unless a policy removes them")
     node.weir("retention", "set", "/web/reply", "--age", "1m", "--yes", env=admin)
     expect("--produce '/web/reply'" in node.weir(*serve, env=blind, status=1).stderr, "no right")
     Site(node, "--expire", "1m", env=seeing).stop()
 
 
 @test
-def it_warns_of_events_that_stay(folder: str) -> None:
+def events_stay_for_ever_only_if_that_is_chosen(folder: str) -> None:
     node = Server(folder)
-
-    def warned_of(*options: str) -> list[str]:
-        site = Site(node, *options).echo()
-        expect_equal(site.status(), 200)  # the node has listed the policies before this reply
-        site.stop()
-        return [line.split()[1] for line in site.process.stderr.lines() if " stay in " in line]
-
-    expect_equal(warned_of(), ["requests", "replies"])
-    expect_equal(warned_of("--ttl", "1h"), ["replies"])
-    node.weir("retention", "set", "/web/*", "--age", "1d", "--yes")
-    expect_equal(warned_of(), ["requests"])
-    expect_equal(warned_of("--ttl", "1h"), [])
+    for options in [], ["--ttl=1h"]:
+        said = node.weir("serve", "-n/web", f"--listen={free_port()}", *options, status=2).stderr
+        expect("--expire never" in said, "no remedy", said)
+    expect_equal(Site(node, "--expire=1m", "--expire=never").echo().status(), 200)
+    expect_equal([event.get("ttl_ms") for event in node.events()], [None, None])
+    expect_equal(node.weir("retention", "list", "-ojson").json_lines(), [], "the policies")
 
 
 @test
@@ -511,7 +504,7 @@ def it_starts_again_and_twice_without_a_majority(folder: str) -> None:
 def a_pattern_is_not_taken_for_a_name(folder: str) -> None:
     node = Server(folder)
     for names in (["-n/web/*"], ["-n/web", "--reply=/replies/**"]):
-        result = node.weir("serve", *names, f"--listen={node.port}", status=2)
+        result = node.weir("serve", *names, f"--listen={node.port}", "--expire=1m", status=2)
         expect("is a pattern" in result.stderr, "the cause is missing", result)
 
 

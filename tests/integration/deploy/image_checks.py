@@ -192,7 +192,7 @@ def each_connector_loads_its_library(folder: str) -> None:
                 expect(re.search(f"/rootfs/.*/{name}.so", maps), f"{name} is not loaded", maps)
                 connector.kill()
 
-    gateway = container.start("weir", "serve", "-n", "/web", "--listen", "8080")
+    gateway = container.start("weir", "serve", "-n", "/web", "--listen", "8080", "--expire", "1m")
     worker = ("weir", "exec", "--subscription", "web", "-n", "/web", "--reply")
     container.run("weir", "subscriptions", "create", "web", "-n", "/web")
     container.start(*worker, "--", "sh", "-c", 'read -r name; echo "Hello, $name"')

@@ -91,6 +91,9 @@ def a_subscription_goes_on_behind_what_was_done(folder, version):
 
 def check_session(folder, weir, program, founder=None):
     recorded = session.load(os.path.join(DATA, PREVIOUS, "session.json"))
+    if weir == CLI:  # the changelog's upgrade step
+        for step in recorded:
+            step["run"] = step["run"].replace("weir serve -n", "weir serve --expire never -n")
     server = Server(folder, start=False)
     if founder:
         recorded = [step for step in recorded if step["run"] != "weir cluster upgrade --yes"]
