@@ -180,6 +180,11 @@ static void check_add(const struct run_options *options, struct option_parser *p
     } else {
         option_refuse(parser, "%s needs --on PATTERN", handler);
     }
+    if (handler && !option_value(parser, "fallback")) {
+        option_refuse(parser, "--on needs --fallback unrunnable if the program may reject an "
+                              "event, or --fallback failure to give the event to the last good "
+                              "version if this one fails before its first success");
+    }
 }
 
 // The meaning of --output depends on the action, which is known only after the options.
@@ -341,9 +346,9 @@ static const struct option_row rows[] = {
     {"timeout", 0, "DURATION", &handler_group,
      "Terminate it if an event takes longer (default: none)", .set = set_timeout},
     {"fallback", 0, "WHEN", &handler_group,
-     "Go back to the last good version only if this one is `unrunnable', or after any `failure' "
-     "before its first success (the default)",
-     AS_CHOICE(struct run_options, fallback, fallback_choices), .is_once = true},
+     "When to go back: unrunnable or failure. Required. The last good version runs again only if "
+     "this one cannot run, or after any failure before its first success",
+     AS_CHOICE(struct run_options, fallback, fallback_choices), .is_once = true, .is_usual = true},
     {"input", 0, "PATTERN", &lines_group,
      "Write matching events to its standard input. It gets the data of each, and a newline",
      .set = set_input, .complete = COMPLETE_NAMESPACE, .is_usual = true},
@@ -394,8 +399,7 @@ static const struct syntax run_syntax = {
              "second kills them.",
     .examples = {"openssl genpkey -algorithm ed25519 -out me.pem",
                  "openssl pkey -in me.pem -pubout -out me.pub",
-                 "weir run add upper ./upper.sh --on /upper --reply --sign-key me.pem",
-                 "weir run add mail ./mail.sh --on '/orders/*' --since now --sign-key me.pem",
+                 "weir run add upper up.sh --on /up --reply --fallback failure --sign-key me.pem",
                  "weir run add vet ./vet.sh --on /loans --fallback unrunnable --sign-key me.pem",
                  "weir run add calc ./calc.sh --input /in --output /out --sign-key me.pem",
                  "weir run serve --trust me.pub upper calc", "weir run list",

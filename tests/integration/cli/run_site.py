@@ -38,6 +38,11 @@ class Site:
         self, name: str, script: str, *options: str, key: str = "me", status: int = 0
     ) -> Result:
         (self.home / "script").write_text("#!/bin/sh\n" + script)
+        if (
+            any(option.split("=")[0] == "--on" for option in options)
+            and "--fallback" not in options
+        ):
+            options += ("--fallback", "failure")
         arguments = (name, self.path("script"), "--sign-key", self.path(f"{key}.pem"), *options)
         return self.server.weir("run", "add", *arguments, status=status)
 

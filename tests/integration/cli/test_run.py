@@ -213,7 +213,7 @@ def the_list_has_the_highest_version_and_the_last_state_of_each_host(folder: str
 @test
 def a_broken_handler_leaves_its_events_to_the_last_good_version(folder: str) -> None:
     site = Site(folder)
-    options = ("--on", "/in", "--reply", "--reply-errors")
+    options = ("--on", "/in", "--reply", "--reply-errors", "--fallback", "failure")
 
     def ask(data: str, status: int = 0) -> str:
         words = ("request", "-n", "/in", "--timeout", "30s", "-d", data)
@@ -272,7 +272,7 @@ def fallback_unrunnable_keeps_a_version_that_rejects_its_first_event(folder: str
     stop(serve)
     expect("needs --on" in site.add("job", "", *options[-2:], status=2).stderr, "no reason")
     site.add("plain", "", "--on", "/in", "--fallback", "failure")
-    expect("fallback" not in str(site.versions("plain")), "the default is written")
+    expect("fallback" not in str(site.versions("plain")), "1.3.0 refuses that value")
 
 
 @test
@@ -715,6 +715,7 @@ def wrong_options_are_usage_errors(folder):
         (("remove", "job"), "missing --sign-key"),
         (("add", "job", "--sign-key", "key"), "missing FILE"),
         ((*add, "--reply"), "--reply needs --on"),
+        ((*add, "--on", "/a"), "--on needs --fallback unrunnable"),
         ((*add, "--on", "/a", "--reply", "/b"), "--reply=NS"),
         ((*add, "--on", "/a", "--on", "/b"), "only once"),
         ((*add, "--on", "/a", "--output", "/b"), "cannot be combined"),
