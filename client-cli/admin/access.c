@@ -25,6 +25,7 @@ struct options {
     const char *read[RIGHTS_MAX];
     const char *consume[RIGHTS_MAX];
     const char *trim[RIGHTS_MAX];
+    struct derive_subtrees subtrees;
     char positions[RIGHTS_MAX][sizeof POSITION_FOLDER "/" + LINK_NAME_BYTES_MAX];
     size_t positions_count;
     enum format format;
@@ -75,6 +76,26 @@ static void add_right(const char **rights, size_t *count, const char *text, cons
     } else {
         rights[(*count)++] = text;
     }
+}
+
+static void add_subtree(struct subtree_list *list, const char *text, struct option_parser *parser)
+{
+    add_right(list->texts, &list->count, text, parser->label, parser);
+}
+
+static void add_produce_subtree(void *input, const char *text, struct option_parser *parser)
+{
+    add_subtree(&((struct options *)input)->subtrees.produce, text, parser);
+}
+
+static void add_read_subtree(void *input, const char *text, struct option_parser *parser)
+{
+    add_subtree(&((struct options *)input)->subtrees.read, text, parser);
+}
+
+static void add_trim_subtree(void *input, const char *text, struct option_parser *parser)
+{
+    add_subtree(&((struct options *)input)->subtrees.trim, text, parser);
 }
 
 static void add_position(struct options *options, const char *folder, const char *name,
@@ -141,7 +162,9 @@ static void check_together(void *input, struct option_parser *parser)
     if (action->is_literal && !names_anything(action)) {
         option_refuse(parser, "--literal needs a name in --produce, --read, --consume or --trim");
     }
-    if (options->is_derive && !names_anything(action)) {
+    const struct derive_subtrees *subtrees = &options->subtrees;
+    size_t subtrees_count = subtrees->produce.count + subtrees->read.count + subtrees->trim.count;
+    if (options->is_derive && !names_anything(action) && subtrees_count == 0) {
         option_refuse(parser, "derive: missing rights: --produce or --read");
     }
     if (has_name(parser->action) && !action->name) {
@@ -200,7 +223,7 @@ static const struct option_row rows[] = {
      AS_FLAG(struct options, shows_expired), .actions = FOR(WEIR_ACCESS_LIST), .is_usual = true},
     {"produce", 0, "NAMES", &rights_group,
      "Allow producing to these namespaces. NAMES is one namespace (/orders/7), a whole subtree "
-     "('/orders/**') or '**'; repeatable",
+     "('/orders/**') or '**'; for derive only one namespace; repeatable",
      .set = add_produce, .complete = COMPLETE_NAMESPACE, .is_usual = true},
     {"read", 0, "NAMES", &rights_group, "Allow reading their events, as dashboards do; repeatable",
      .set = add_read, .complete = COMPLETE_NAMESPACE, .is_usual = true},
@@ -211,6 +234,14 @@ static const struct option_row rows[] = {
     {"trim", 0, "NAMES", &rights_group,
      "Allow a time to live (--ttl) on the events that the token produces there; repeatable",
      .set = add_trim, .complete = COMPLETE_NAMESPACE},
+    {"produce-subtree", 0, "SUBTREE", &rights_group,
+     "Allow producing to a whole subtree ('/orders/**'); repeatable", .set = add_produce_subtree,
+     .actions = FOR(ACTION_DERIVE)},
+    {"read-subtree", 0, "SUBTREE", &rights_group, "Allow reading a whole subtree; repeatable",
+     .set = add_read_subtree, .actions = FOR(ACTION_DERIVE)},
+    {"trim-subtree", 0, "SUBTREE", &rights_group,
+     "Allow a time to live in a whole subtree; repeatable", .set = add_trim_subtree,
+     .actions = FOR(ACTION_DERIVE)},
     {"link", 0, "LINK", &rights_group,
      "The link of this name may keep its position here: it may produce, consume and "
      "trim " LINK_FOLDER "/LINK; repeatable",
@@ -256,7 +287,7 @@ static const struct syntax access_syntax = {
     .notes = ADMINISTRATOR_HELP " Only derive needs no node, but a token with --delegate.",
     .examples = {"weir access add shop --produce '/orders/**' --expires 90d", "weir access list",
                  "weir access on",
-                 "WEIR_TOKEN=weir_... weir access derive --literal --read \"/sessions/$id\"",
+                 "WEIR_TOKEN=weir_... weir access derive --read \"/sessions/$id\"",
                  "WEIR_TOKEN=weir_... weir produce -n /orders/7 -d paid",
                  "weir access add web --read '/sessions/**' --delegate",
                  "weir access change shop --expires 30d", "weir access remove shop",
@@ -421,7 +452,7 @@ static int run(struct cli *cli, int argc, char **argv)
     action->consume = options.consume;
     action->trim = options.trim;
     if (options.is_derive) {
-        return access_derive(cli, action, options.format);
+        return access_derive(cli, action, &options.subtrees, options.format);
     }
     if (action->kind != WEIR_ACCESS_CHANGE && action->expires_ms == WEIR_SAME_EXPIRY) {
         action->expires_ms = 0;

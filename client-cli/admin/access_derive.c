@@ -1,5 +1,7 @@
 #include "client-cli/admin/access_derive.h"
 
+#include <string.h>
+
 #include "client-cli/common/option_values.h"
 #include "proto/model/access/derived_token.h"
 #include "proto/model/access/rights_text.h"
@@ -8,24 +10,61 @@
 
 enum { DEFAULT_LIFE_MS = 10 * 60 * 1000 };
 
+static bool ends_like_subtree(const char *text)
+{
+    const char *slash = strrchr(text, '/');
+    return strcmp(slash ? slash + 1 : text, "**") == 0;
+}
+
+static int add_subtrees(struct rights_draft *draft, struct rights_list *list,
+                        const struct subtree_list *subtrees, struct reason *reason)
+{
+    draft->is_literal = false;
+    for (size_t i = 0; i < subtrees->count; i++) {
+        const char *text = subtrees->texts[i];
+        if (!ends_like_subtree(text)) {
+            return reason_set(reason, ERR_INVALID, "'%s' is not a whole subtree, such as /a/**",
+                              text);
+        }
+        int err = rights_draft_add(draft, list, bytes_of_text(text), reason);
+        if (err != 0) {
+            return err;
+        }
+    }
+    return 0;
+}
+
 // A derived token never uses durable subscriptions, so one list serves --read and --consume.
 static int fill_rights(struct rights_draft *draft, const struct weir_access_action *action,
-                       struct reason *reason)
+                       const struct derive_subtrees *subtrees, struct reason *reason)
 {
+    const struct subtree_list none = {0};
+    struct rights *rights = &draft->rights;
     const struct {
+        const char *option;
         struct rights_list *list;
-        const char *const *texts;
+        const struct subtree_list *subtrees;
+        const char *const *names;
         size_t count;
     } parts[] = {
-        {&draft->rights.produce, action->produce, action->produce_count},
-        {&draft->rights.consume, action->consume, action->consume_count},
-        {&draft->rights.consume, action->read, action->read_count},
-        {&draft->rights.trim, action->trim, action->trim_count},
+        {"produce", &rights->produce, &subtrees->produce, action->produce, action->produce_count},
+        {"read", &rights->consume, &subtrees->read, action->consume, action->consume_count},
+        {"read", &rights->consume, &none, action->read, action->read_count},
+        {"trim", &rights->trim, &subtrees->trim, action->trim, action->trim_count},
     };
     int err = 0;
-    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+    for (size_t i = 0; err == 0 && i < sizeof parts / sizeof *parts; i++) {
+        err = add_subtrees(draft, parts[i].list, parts[i].subtrees, reason);
+        draft->is_literal = true;
         for (size_t j = 0; err == 0 && j < parts[i].count; j++) {
-            err = rights_draft_add(draft, parts[i].list, bytes_of_text(parts[i].texts[j]), reason);
+            const char *name = parts[i].names[j];
+            if (!action->is_literal && (ends_like_subtree(name) || strchr(name, '\\'))) {
+                return reason_set(reason, ERR_INVALID,
+                                  "a name looks like a pattern: use --%s-subtree for a subtree, or "
+                                  "add --literal for a namespace with exactly the name '%s'",
+                                  parts[i].option, name);
+            }
+            err = rights_draft_add(draft, parts[i].list, bytes_of_text(name), reason);
         }
     }
     return err;
@@ -68,7 +107,7 @@ static int print_derived(const struct cli *cli, const char *text, uint64_t expir
 }
 
 int access_derive(const struct cli *cli, const struct weir_access_action *action,
-                  enum format format)
+                  const struct derive_subtrees *subtrees, enum format format)
 {
     uint8_t maker[TOKEN_LENGTH];
     char text[DERIVED_TOKEN_TEXT_LENGTH_MAX + 1];
@@ -81,8 +120,8 @@ int access_derive(const struct cli *cli, const struct weir_access_action *action
     if (err != 0) {
         return cli_fail(err, reason.text);
     }
-    struct rights_draft draft = {.is_literal = action->is_literal};
-    err = fill_rights(&draft, action, &reason);
+    struct rights_draft draft = {0};
+    err = fill_rights(&draft, action, subtrees, &reason);
     if (err == 0) {
         token.rights = draft.rights;
         err = derived_token_make(maker, &token, text, &reason);

@@ -600,14 +600,18 @@ export class Aggregate<State> {
   readonly snapshots: Snapshots<State> | undefined;
 }
 
-/** Each right is a name or a subtree (`/orders/**`). */
+/** Each name is one namespace, whatever a visitor's id has put into it. */
 export interface DeriveOptions {
   produce?: string | readonly string[];
   read?: string | readonly string[];
   /** The same as `read`, because a derived token cannot use durable subscriptions. */
   consume?: string | readonly string[];
   trim?: string | readonly string[];
-  /** Each right is one namespace, whatever a visitor's id has put into it. */
+  /** These three take subtrees, which end in two stars. */
+  produceSubtree?: string | readonly string[];
+  readSubtree?: string | readonly string[];
+  trimSubtree?: string | readonly string[];
+  /** Allows names that look like patterns: they end as a subtree does, or have a backslash. */
   literal?: boolean;
   /** In milliseconds, at most 7 days. The default is 10 minutes. */
   lifetime?: number;

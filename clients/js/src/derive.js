@@ -9,7 +9,8 @@ const LENGTH_MAX = 4096;
 const LIFETIME_MS_MAX = 7 * 24 * 3600 * 1000;
 const ENTRIES_MAX = 32;
 const NAME_BYTES_MAX = 1024;
-const NAME = /^(?!\/\$)([^*?[\\\p{Cc}\p{Cs}]|\\[*?[\\])+$/u;
+const NAME = /^(?!\/\$)[^\p{Cc}\p{Cs}]+$/u;
+const LIKE_PATTERN = /(^|\/)\*\*$|\\/;
 const SUBTREE = /^(?!\/\$)([^*?[\\\p{Cc}\p{Cs}]*\/)?\*\*$/u;
 // WebCrypto imports a seed only inside PKCS #8 (RFC 8410).
 const PKCS8_HEAD = [48, 46, 2, 1, 0, 48, 5, 6, 3, 43, 101, 112, 4, 34, 4, 32];
@@ -47,34 +48,52 @@ async function keysOf(subtle, maker) {
   return latest.keys;
 }
 
-/** @param {string[]} list @param {boolean} literal @returns {number[][]} */
-function encodeEntries(list, literal) {
-  if (list.length > ENTRIES_MAX) {
+/** @param {string} right @param {boolean} isName */
+function encodeEntry(right, isName) {
+  checkText(right, "a right");
+  const text = bytesOfText(right);
+  if (text.length > NAME_BYTES_MAX || !(isName ? NAME : SUBTREE).test(right)) {
+    const kind = isName ? "a name such as /orders/7" : "a whole subtree such as /orders/**";
+    throw new TypeError(
+      `this right must be ${kind}, outside /$, not ${JSON.stringify(right.slice(0, 100))}`);
+  }
+  return [isName ? 1 : 0, text.length >> 8, text.length & 255, ...text];
+}
+
+/**
+ * @param {"produce" | "read" | "trim"} option
+ * @param {import("../index.js").DeriveOptions} options
+ */
+function encodeEntries(option, options) {
+  const { [option]: own = [], [`${option}Subtree`]: below = [] } = /** @type {any} */ (options);
+  const names = [option === "read" ? options.consume ?? [] : [], own].flat();
+  const entries = [
+    ...[below].flat().map((subtree) => encodeEntry(subtree, false)),
+    ...names.map((name) => encodeEntry(name, true)),
+  ];
+  const doubtful = options.literal ? undefined : names.find((name) => LIKE_PATTERN.test(name));
+  if (doubtful) {
+    throw new TypeError(`the name ${JSON.stringify(doubtful.slice(0, 100))} looks like a ` +
+      `pattern: pass a subtree as ${option}Subtree, or add literal: true for a namespace with ` +
+      "exactly this name");
+  }
+  if (entries.length > ENTRIES_MAX) {
     throw new RangeError(`a list of rights has at most ${ENTRIES_MAX} names and subtrees`);
   }
-  return list.map((right) => {
-    checkText(right, "a right");
-    const written = literal ? right.replace(/[*?[\\]/g, "\\$&") : right;
-    const text = bytesOfText(written.replace(/\\(.)/g, "$1"));
-    const isName = NAME.test(written);
-    if (text.length > NAME_BYTES_MAX || !(isName || SUBTREE.test(written))) {
-      throw new TypeError("a right is a name or a whole subtree outside /$, such as /orders/7 or " +
-        `/orders/**, not ${JSON.stringify(right.slice(0, 100))}`);
-    }
-    return [isName ? 1 : 0, text.length >> 8, text.length & 255, ...text];
-  });
+  return entries;
 }
 
 /** @param {string} maker @param {import("../index.js").DeriveOptions} options */
 export async function deriveToken(maker, options) {
   checkText(maker, "the maker");
-  checkOptions(options, "produce read consume trim literal lifetime");
-  const { produce = [], read = [], consume = [], trim = [], literal, lifetime = 600000 } = options;
+  checkOptions(options,
+    "produce read consume trim produceSubtree readSubtree trimSubtree literal lifetime");
+  const { lifetime = 600000 } = options;
   if (typeof lifetime !== "number" || !(lifetime >= 1 && lifetime <= LIFETIME_MS_MAX)) {
     throw new RangeError("the lifetime of a derived token must be from 1 ms to 7 days");
   }
-  const [produced, consumed, trimmed] = [[produce], [consume, read], [trim]].map(
-    (lists) => encodeEntries(lists.flat(), Boolean(literal)));
+  const produced = encodeEntries("produce", options), consumed = encodeEntries("read", options);
+  const trimmed = encodeEntries("trim", options);
   if (produced.length + consumed.length + trimmed.length === 0) {
     throw new TypeError("a derived token needs rights: pass produce or read");
   }

@@ -20,9 +20,11 @@ LIFETIME_MS_MAX = 7 * 24 * 3600 * 1000
 ENTRIES_MAX = 32
 NAME_BYTES_MAX = 1024
 
-PLAIN = r"[^*?\[\\\x00-\x1f\x7f-\x9f]"
-SPECIAL = r"[*?\[\\]"
-RIGHT = re.compile(rf"(?!/\$)((?P<name>({PLAIN}|\\{SPECIAL})+)|({PLAIN}*/)?\*\*)")
+NAME = re.compile(r"(?!/\$)[^\x00-\x1f\x7f-\x9f]+")
+SUBTREE = re.compile(r"(?!/\$)([^*?\[\\\x00-\x1f\x7f-\x9f]*/)?\*\*")
+LIKE_PATTERN = re.compile(r"(^|/)\*\*\Z|\\")
+
+Rights = str | Iterable[str]
 
 
 class Signer(NamedTuple):
@@ -61,42 +63,57 @@ def signing_key(maker: str) -> Signer:
     return _signer_of(hmac.digest(secret, b"weir: key for derived tokens", "sha256"))
 
 
-def encode_entries(rights: str | Iterable[str], literal: bool) -> list[bytes]:
-    entries = []
-    for right in [rights] if isinstance(rights, str) else rights:
-        written = re.sub(SPECIAL, r"\\\g<0>", right) if literal else right
-        found = RIGHT.fullmatch(written)
-        if not found or len(text := re.sub(r"\\(.)", r"\1", written).encode()) > NAME_BYTES_MAX:
+def _encode_entry(right: str, is_name: bool) -> bytes:
+    text = right.encode()
+    if not (NAME if is_name else SUBTREE).fullmatch(right) or len(text) > NAME_BYTES_MAX:
+        kind = "a name such as /orders/7" if is_name else "a whole subtree such as /orders/**"
+        raise ValueError(f"this right must be {kind}, outside /$, not {right[:100]!r}")
+    return struct.pack(">?H", is_name, len(text)) + text
+
+
+def _listed(*lists: Rights) -> list[str]:
+    return [right for each in lists for right in ([each] if isinstance(each, str) else each)]
+
+
+def _encode_entries(option: str, subtrees: Rights, names: list[str], literal: bool) -> list[bytes]:
+    entries = [_encode_entry(subtree, False) for subtree in _listed(subtrees)]
+    for name in names:
+        if not literal and LIKE_PATTERN.search(name):
             raise ValueError(
-                "a right is a name or a whole subtree outside /$, such as /orders/7 or /orders/**, "
-                f"not {right[:100]!r}"
+                f"the name {name[:100]!r} looks like a pattern: pass a subtree as "
+                f"{option}_subtree=, or add literal=True for a namespace with exactly this name"
             )
-        entries.append(struct.pack(">?H", bool(found["name"]), len(text)) + text)
+        entries.append(_encode_entry(name, True))
     return entries
 
 
 def derive_token(
     maker: str,
     *,
-    produce: str | Iterable[str] = (),
-    read: str | Iterable[str] = (),
-    consume: str | Iterable[str] = (),
-    trim: str | Iterable[str] = (),
+    produce: Rights = (),
+    read: Rights = (),
+    consume: Rights = (),
+    trim: Rights = (),
+    produce_subtree: Rights = (),
+    read_subtree: Rights = (),
+    trim_subtree: Rights = (),
     literal: bool = False,
     lifetime: Duration = 600,
 ) -> str:
     """Returns a short-lived token for HTTP, signed by `maker`, a token with the right --delegate.
 
-    Each right is a name or a subtree ("/orders/**"). With `literal`, each is one name, whatever a
-    visitor's id has put into it. `read` and `consume` mean the same here. No node is asked: nodes
-    refuse the token when it is used, if the maker lacks one of its rights. Raises ValueError.
+    Each name in `produce`, `read` and `trim` is one namespace, whatever a visitor's id has put into
+    it. One that ends in "/**" or has a backslash needs `literal`. `consume` is the same as `read`.
+    The other rights take subtrees, such as "/orders/**". No node is asked: nodes refuse the token
+    when it is used, if the maker lacks one of its rights. Raises ValueError.
     """
     key = signing_key(maker.strip())
     lifetime_ms = seconds_of(lifetime) * 1000
     if not 1 <= lifetime_ms <= LIFETIME_MS_MAX:
         raise ValueError("the lifetime of a derived token must be from 1 ms to 7 days")
-    produced, trimmed = encode_entries(produce, literal), encode_entries(trim, literal)
-    consumed = encode_entries(consume, literal) + encode_entries(read, literal)
+    produced = _encode_entries("produce", produce_subtree, _listed(produce), literal)
+    consumed = _encode_entries("read", read_subtree, _listed(consume, read), literal)
+    trimmed = _encode_entries("trim", trim_subtree, _listed(trim), literal)
     if max(map(len, (produced, consumed, trimmed))) > ENTRIES_MAX:
         raise ValueError(f"a list of rights has at most {ENTRIES_MAX} names and subtrees")
     if not (produced or consumed or trimmed):

@@ -204,7 +204,7 @@ def a_limit_refuses_further_connections_of_its_token_only(folder: str) -> None:
     shop = add_token(server, "shop", *ALL, "--delegate", "--connections", "3")
     mail = add_token(server, "mail", *ALL)
     env = {"WEIR_TOKEN": shop}
-    visitor = server.weir("access", "derive", "--read", "**", env=env).stdout.strip()
+    visitor = server.weir("access", "derive", "--read-subtree", "**", env=env).stdout.strip()
     own, resp = native(server, shop), redis(server, shop)
     [tail] = open_tails(server, 1, header(visitor))
     expect_equal(resp.call("AUTH", shop), "OK", "a repeated AUTH")

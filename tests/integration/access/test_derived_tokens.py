@@ -26,7 +26,13 @@ SESSIONS = ("--produce", "/sessions/**", "--consume", "/sessions/**")
 FAILED, USAGE = 1, 2
 
 # Maker, rights, and lifetime in milliseconds.
-WRONG = [(MAKER, {"consume": right}, 1000) for right in VECTORS["wrong_rights"]] + [
+WRONG = [(MAKER, {"read_subtree": right}, 1000) for right in VECTORS["wrong_rights"]] + [
+    *((MAKER, {"read": name}, 1000) for name in ("", "/$weir/access", "/a\n", "/a\x85")),
+    *((MAKER, {right: "/a/**"}, 1000) for right in ("produce", "read", "consume", "trim")),
+    (MAKER, {"read": "**"}, 1000),
+    (MAKER, {"read": "/a/\\*"}, 1000),
+    (MAKER, {"read_subtree": "/a"}, 1000),
+    (MAKER, {"read_subtree": "/a/**/**"}, 1000),
     (MAKER, {}, 1000),
     (MAKER, {"consume": "/a"}, 0),
     (MAKER, {"consume": "/a"}, 7 * 24 * 3600 * 1000 + 1),
@@ -44,13 +50,17 @@ const { deriveToken } = await import(process.argv[1]);
 const { readFileSync } = await import("node:fs");
 for (const [maker, rights, lifetime, now] of JSON.parse(readFileSync(process.argv[2]))) {
   Date.now = () => now;
-  console.log(await deriveToken(maker, { ...rights, lifetime }).catch((error) => error.name));
+  const options = JSON.parse(JSON.stringify(rights).replaceAll("_subtree", "Subtree"));
+  console.log(await deriveToken(maker, { ...options, lifetime }).catch((error) => error.name));
 }
 """
 
 
 def call_of(vector):
-    rights = {key: vector[key] for key in ("produce", "consume", "trim")}
+    rights = {}
+    for option, key in ("produce", "produce"), ("read", "consume"), ("trim", "trim"):
+        rights[option] = [right for right in vector[key] if not right.endswith("**")]
+        rights[f"{option}_subtree"] = [right for right in vector[key] if right.endswith("**")]
     return vector["maker"], rights, vector["lifetime_ms"], vector["made_ms"]
 
 
@@ -115,7 +125,11 @@ def the_command_needs_no_node_and_refuses_what_cannot_work(_folder):
         (MAKER, ("--delegate",), "cannot be used with derive, only with add or change"),
         (MAKER, ("--expires", "never"), "within 7 days"),
         (MAKER, ("--expires", "8d"), "within 7 days"),
-        (MAKER, ("--produce", "/a/*"), "whole subtree"),
+        (MAKER, ("--produce-subtree", "/a/*"), "whole subtree"),
+        (MAKER, ("--trim-subtree", "/a/**/**"), "whole subtree"),
+        (MAKER, ("--produce", "/a/**"), "--produce-subtree"),
+        (MAKER, ("--read", "**"), "--read-subtree"),
+        (MAKER, ("--trim", "/a/\\*"), "--literal"),
         (made["token"], (), "further tokens"),
         ("", (), "WEIR_TOKEN"),
     ):
@@ -172,7 +186,7 @@ def the_example_of_the_manual_works(folder):
 def a_visitor_sees_neither_parked_events_nor_tokens(folder):
     server = Server(folder)
     maker = server.weir("access", "add", "web", "--admin", "--delegate").stdout.strip()
-    visitor = bearer(weir.derive_token(maker, consume="**", lifetime=3600))
+    visitor = bearer(weir.derive_token(maker, read_subtree="**", lifetime=3600))
     [job] = server.produce("/jobs", "one")
     server.weir("subscriptions", "create", "jobs", "-n", "/jobs", "--attempts", "1")
     server.weir_start("exec", "--subscription", "jobs", "--", "false")

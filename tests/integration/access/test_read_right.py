@@ -113,17 +113,18 @@ def every_signer_gives_a_visitor_only_its_literal_name(folder: str) -> None:
     names = [f"/s/{visitor}" for visitor in ODD_IDS]
     for name in "/s/7", *names:
         server.produce(name, "x")
-    calls = [{"read": name, "literal": True} for name in names] + [{"read": "/s/\\*\\*"}]
+    calls = [{"read": name, "literal": True} for name in names]
+    calls += [{"read": name} for name in ("/s/*", "/s/a?", "/s/[7]")]
     package = pathlib.Path(ROOT, "clients/js/src/index.js").as_uri()
     node = Process(["node", "--input-type=module", "-e", SCRIPT, package, maker, json.dumps(calls)])
     expect_equal(node.wait(60), 0, f"exit of node: {node.stderr.text()}")
-    for call, name, signed in zip(calls, [*names, "/s/**"], node.stdout.lines(), strict=True):
+    for call, signed in zip(calls, node.stdout.lines(), strict=True):
         right, is_literal = str(call["read"]), "literal" in call
         options = ("--read", right, *["--literal"] * is_literal)
         derived = server.weir("access", "derive", *options, env={"WEIR_TOKEN": maker}).stdout
         in_python = weir.derive_token(maker, read=right, literal=is_literal)
         for token in signed, derived.strip(), in_python:
-            expect_equal(readable(server, token), [name])
+            expect_equal(readable(server, token), [right])
             ask(server, "GET", "/events?namespace=/s/**", None, bearer(token), 403)
 
 

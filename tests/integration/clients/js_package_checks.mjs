@@ -731,7 +731,8 @@ const checks = {
   },
 
   async calls_tails_blobs_and_processors_outlast_derived_tokens() {
-    const issuer = newIssuer(), rights = { produce: "/**", read: "/**", trim: "/**" };
+    const issuer = newIssuer();
+    const rights = { produceSubtree: "/**", readSubtree: "/**", trimSubtree: "/**" };
     const token = async () => client.deriveToken(await issuer.token(), rights);
     const user = new Weir(url, { token, onRetry: assert.fail });
     for (const count of [1, 2]) {

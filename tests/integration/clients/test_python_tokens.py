@@ -76,7 +76,7 @@ def tasks_share_one_call_of_an_async_function(folder: str) -> None:
 @test
 def tails_blobs_and_processors_outlast_derived_tokens(folder: str) -> None:
     issuer = Issuer(folder)
-    rights = {"produce": "/**", "read": "/**", "trim": "/**"}
+    rights = {"produce_subtree": "/**", "read_subtree": "/**", "trim_subtree": "/**"}
     client = weir.Weir(issuer.url, token=lambda: weir.derive_token(issuer(), **rights))
     with client.consume("/a", follow=True) as tail:
         for text in "123":
