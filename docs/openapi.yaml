@@ -1788,7 +1788,7 @@ components:
           additionalProperties: true
           description: >-
             Values that are not strings are stored as compact JSON. A list gives the attribute once
-            for each element, and {"base64":"..."} gives bytes.
+            for each element, and {"base64":"..."} gives bytes. A null is left out.
         data:
           description: >-
             A string is stored as its text, null as no data, and another value as compact JSON.

@@ -5,6 +5,8 @@ export type Data = string | ArrayBuffer | ArrayBufferView | number | boolean | o
 /** Uint8Array<ArrayBuffer>, which Blob and fetch take, spelled so that TypeScript 4 reads it. */
 export type Bytes = ReturnType<Uint8Array["slice"]>;
 export type Attributes = Record<string, string | number | boolean | readonly string[]>;
+/** The attributes of a new event. One whose value is null or undefined is left out. */
+export type NewAttributes = Record<string, Attributes[string] | null | undefined>;
 /** A version, or: no check, version 0, a version above 0. */
 export type Expect = number | "any" | "none" | "exists";
 /** A function must return the same bytes each time, as `() => createReadStream(path)` does. */
@@ -32,7 +34,7 @@ export interface WeirOptions {
 }
 
 export interface EventOptions {
-  attributes?: Attributes;
+  attributes?: NewAttributes;
   /** The id of the event that caused this event. */
   parent?: string;
   /** The event is removed after this time. */
@@ -245,7 +247,7 @@ export interface ProcessOptions extends Pick<ConsumeOptions, "onGone" | "onResto
 }
 
 export interface RequestOptions extends Abortable {
-  attributes?: Attributes;
+  attributes?: NewAttributes;
   key?: string | true;
   /** The namespace of the reply. Default: NAMESPACE/reply. */
   replyIn?: string;
@@ -345,7 +347,7 @@ export interface ReplyOptions extends Abortable {
   error?: string;
   /** Default: the job's namespace, followed by /reply. */
   namespace?: string;
-  attributes?: Attributes;
+  attributes?: NewAttributes;
   /** With `false`, one node is enough instead of a majority, and each reply is stored. */
   once?: boolean;
 }

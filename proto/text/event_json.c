@@ -150,6 +150,12 @@ static int keep_key(struct event_json *event, const char *key)
     return err;
 }
 
+static bool is_null(const struct event_json *event, json_t *value)
+{
+    return json_is_integer(value) &&
+           bytes_equal(event->values->values[json_integer_value(value)], bytes_of_text("null"));
+}
+
 static int read_key(struct event_json *event, const char *key, json_t *values,
                     struct reason *reason)
 {
@@ -161,13 +167,16 @@ static int read_key(struct event_json *event, const char *key, json_t *values,
         return reason_set(reason, ERR_INVALID, "the attribute p is the parent: use parent");
     }
     for (size_t i = 0; err == 0 && i < count; i++) {
+        json_t *value = json_is_array(values) ? json_array_get(values, i) : values;
+        if (is_null(event, value)) {
+            continue;
+        }
         if (event->attributes_count == ATTRIBUTES_MAX) {
             return reason_set(reason, ERR_INVALID, "more than %d attributes", ATTRIBUTES_MAX);
         }
         struct attribute *attribute = &event->own[event->attributes_count++];
         attribute->key = name;
-        err = read_value(event, json_is_array(values) ? json_array_get(values, i) : values,
-                         attribute, reason);
+        err = read_value(event, value, attribute, reason);
         if (err == 0 && attribute_is_ttl(attribute) && ttl_decode(attribute) != 0) {
             event->ttl_ms = ttl_decode(attribute); // as a released `weir export` prints it
             event->attributes_count--;

@@ -1,26 +1,19 @@
 // Finds the changes that JSON.stringify makes in silence.
 
-/** @type {Set<string>} The replacements, null and {}, that the user was warned of. */
-const warned = new Set();
-
 /** @param {unknown} value @returns {string} Such as "Map", "Object" or "Number". */
-export const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
+const kindOf = (value) => Object.prototype.toString.call(value).slice(8, -1);
 
 /** @param {object} value @returns {boolean} Whether it has no class, also in another realm. */
 const isPlain = (value) => !Object.getPrototypeOf(Object.getPrototypeOf(value) ?? Object.prototype);
 
-/** @param {unknown} value @param {string | number} key @param {string} replacement */
-function warnOnce(value, key, replacement) {
-  if (!warned.has(replacement)) {
-    warned.add(replacement);
-    // eslint-disable-next-line no-console
-    console.warn(`weir: ${value}${placeOf(key)} is stored as ${replacement}, because JSON has no ` +
-      "such value; convert it first, or give its class a toJSON method");
-  }
-}
-
 /** @param {string | number} key */
 const placeOf = (key) => (key === "" ? "" : ` in "${key}"`);
+
+/** @param {unknown} subject @param {string | number} key @param {string} loss */
+function refuse(subject, key, loss, remedy = "convert it first") {
+  throw new TypeError(
+    `${subject}${placeOf(key)} cannot be stored, because JSON would ${loss}; ${remedy}`);
+}
 
 /**
  * Visits the values that JSON.stringify has visited. A replacer would be much slower.
@@ -32,12 +25,15 @@ function checkMember(given, key) {
     : given;
   if (typeof value !== "object" || value === null) {
     if (typeof value === "number" ? !Number.isFinite(value) : !value && given instanceof Date) {
-      warnOnce(given, key, "null");
+      refuse(given, key, "make null of it", "pass null, or a string");
     }
   } else if (Array.isArray(value)) {
     value.forEach(checkMember);
   } else {
     const keys = Object.keys(value);
+    if (value instanceof Error && !keys.includes("message")) {
+      refuse("an Error", key, "drop its message", "pass String(error), or { message, stack }");
+    }
     if (keys.length === 0) {
       checkEmpty(value, key);
     }
@@ -49,27 +45,23 @@ function checkMember(given, key) {
 
 /** @param {any} value An object without keys. @param {string | number} key */
 function checkEmpty(value, key) {
-  const kind = kindOf(value);
-  if ((kind === "Map" || kind === "Set") && value.size > 0) {
-    throw new TypeError(`a ${kind}${placeOf(key)} cannot be stored, because JSON would make {} ` +
-      "of it; pass text, bytes or a JSON value, such as [...set] or Object.fromEntries(map)");
+  const kind = kindOf(value), loss = "make {} of it";
+  if (kind === "Map" || kind === "Set") {
+    refuse(`a ${kind}`, key, loss, "pass [...set] or Object.fromEntries(map)");
   }
-  // An instance may have private fields. The caller refuses the other kinds at the top.
-  if (kind === "Object" ? !isPlain(value) : key !== "" && JSON.stringify(value) === "{}") {
-    warnOnce(`the ${kind === "Object" ? typeName(value) : kind}`, key, "{}");
+  // An instance may have private fields.
+  if (kind === "Object" ? !isPlain(value) : JSON.stringify(value) === "{}") {
+    refuse(`a ${typeName(value)}`, key, loss, "convert it, or give its class a toJSON method");
   }
 }
 
 /**
- * Like JSON.stringify, but throws if a Map or a Set would lose its entries, and warns of other
- * values that become {} or null.
+ * Like JSON.stringify, but throws if a value would become {} or null, or an Error lose its message.
  * @param {unknown} value
  */
 export function toJson(value) {
-  const json = JSON.stringify(value);
-  if (json?.includes("{}") || json?.includes("null")) {
-    checkMember(value, "");
-  }
+  const json = JSON.stringify(value); // it finds cycles
+  checkMember(value, "");
   return json;
 }
 

@@ -3,7 +3,7 @@
 import { base64OfBytes, bytesToSend } from "./bytes.js";
 import { randomKey } from "./crypto.js";
 import { Conflict, NotReplicated } from "./errors.js";
-import { kindOf, toJson } from "./json.js";
+import { toJson } from "./json.js";
 import { checkOptions, checkText, timerMembers, withParameters } from "./options.js";
 
 /** @typedef {import("../index.js").Data} Data */
@@ -42,14 +42,9 @@ function dataMember(data) {
     const bytes = new Uint8Array(data.buffer, data.byteOffset, data.byteLength);
     return `"data_base64":"${base64OfBytes(bytes)}"`;
   }
-  if (typeof data === "number" && !Number.isFinite(data)) {
-    throw new TypeError(`${data} cannot be stored, because JSON has no such number`);
-  }
   const json = toJson(data);
-  // JSON.stringify turns a Blob, a Map or a Promise into an empty object.
-  const kind = json === "{}" ? kindOf(data) : typeof data;
-  if (json === undefined || (json === "{}" && kind !== "Object")) {
-    throw new TypeError(`a ${kind} cannot be stored; pass text, bytes or a JSON value`);
+  if (json === undefined) {
+    throw new TypeError(`a ${typeof data} cannot be stored; pass text, bytes or a JSON value`);
   }
   return `"data":${JSON.stringify(json)}`;
 }

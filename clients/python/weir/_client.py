@@ -24,7 +24,7 @@ from ._events import (
     Produced,
     Timer,
     any_attribute_parameters,
-    attribute_parameters,
+    condition_parameters,
     duration_text,
     encode_batch,
     encode_data,
@@ -292,7 +292,7 @@ class AsyncWeir(Managing):
             "latest": latest,
             "before": before,
             "until": until,
-            "attr": attribute_parameters(attributes),
+            "attr": condition_parameters(attributes),
             "attr-any": any_attribute_parameters(any_attributes),
             "parent": parent,
             "order": order,
@@ -448,7 +448,7 @@ class AsyncWeir(Managing):
         """
         self._cluster.warn_of_contradictions(attributes)
         query = {
-            "attr": attribute_parameters(attributes),
+            "attr": condition_parameters(attributes),
             "attr-any": any_attribute_parameters(any_attributes),
         }
         options |= {"namespace": pattern_list(patterns) or None, "from": start}

@@ -229,9 +229,9 @@ def warn_of_guess(text: str) -> None:
 
 def _in_utc(when: datetime) -> datetime:
     if when.utcoffset() is None:
-        warn_of_guess(
-            "a datetime without a zone is read as this machine's local time: "
-            "give it a tzinfo, as in datetime.now(timezone.utc)"
+        raise ValueError(
+            "a datetime needs a time zone: use datetime.now(timezone.utc) instead of utcnow(), "
+            "or add .astimezone() to a local time"
         )
     return when.astimezone(timezone.utc)
 
@@ -272,8 +272,13 @@ def encode_data(data: object) -> bytes:
     return (data if isinstance(data, str) else to_json(data)).encode()
 
 
+def _listed(value: object) -> list[object]:
+    return value if isinstance(value, list) else [value]
+
+
 def _values(value: object) -> list[bytes]:
-    return [encode_data(each) for each in (value if isinstance(value, list) else [value])]
+    """Returns the values of an attribute. None is absent."""
+    return [encode_data(each) for each in _listed(value) if each is not None]
 
 
 def attribute_parameters(attributes: Attributes | None) -> list[bytes]:
@@ -286,6 +291,14 @@ def attribute_parameters(attributes: Attributes | None) -> list[bytes]:
     return found
 
 
+def condition_parameters(attributes: Attributes | None) -> list[bytes]:
+    """Returns the values of the parameter `attr` that select events."""
+    for key, value in (attributes or {}).items():
+        if None in _listed(value):  # without the condition, the node would deliver all events
+            raise ValueError(f"None cannot select events: give {key!r} a value, or leave it out")
+    return attribute_parameters(attributes)
+
+
 def any_attribute_parameters(attributes: Attributes | None) -> list[bytes]:
     """Returns the values of the parameter `attr-any`."""
     listed = {
@@ -295,7 +308,7 @@ def any_attribute_parameters(attributes: Attributes | None) -> list[bytes]:
     for key, values in listed.items():
         if values == []:  # the node would not hear of the condition, and deliver all events
             raise ValueError(f"any_attributes needs at least one value for {key!r}")
-    return attribute_parameters(listed)
+    return condition_parameters(listed)
 
 
 def contradictions(attributes: Attributes | None) -> list[str]:

@@ -554,40 +554,30 @@ const checks = {
     await assert.rejects(weir.produce("/a", 1, { attributes: { tags: map } }), /a Map/);
     await assert.rejects(weir.produce("/a", 1, new Map([["expect", 0]])), /must be an object/);
     assert.throws(() => weir.consume("/a", { attributes: map }), /fromEntries/);
-    let warning = "";
-    console.warn = (text) => (warning = text);
-    await weir.produce("/a", { empty: {}, mean: NaN, own: { toJSON: () => [...map] } });
-    assert.match(warning, /NaN in "mean" is stored as null/);
+    await weir.produce("/a", { empty: {}, mean: null, own: { toJSON: () => [...map] } });
     assert.deepEqual(await texts(weir.consume("/a")), ['{"empty":{},"mean":null,"own":[["a",1]]}']);
   },
 
-  async warns_once_of_other_nested_values_that_become_empty() {
-    const warnings = [];
-    console.warn = (text) => warnings.push(text);
-    for (const value of [new Error("x"), new Set(), new Map(), /x/, new Blob(["x"])]) {
+  async refuses_errors_and_numbers_that_json_lacks_at_any_depth() {
+    const coded = Object.assign(new Error("x"), { code: 7 });
+    const others = [new Set(), new Map(), /x/, new Blob(["x"]), new Date(NaN), NaN, -Infinity];
+    for (const value of [new Error("x"), coded, ...others]) {
       await assert.rejects(weir.produce("/a", value), /cannot be stored/);
-      await weir.produce("/a", { value }, { attributes: new Map() });
+      await assert.rejects(weir.produce("/a", [{ value }]), /in "value" cannot be stored/);
+      await assert.rejects(weir.produce("/a", 1, { attributes: { value } }), /cannot be stored/);
     }
-    assert.deepEqual(await texts(weir.consume("/a")), Array(5).fill('{"value":{}}'));
-    await weir.produce("/a", { at: new Date(NaN) });
-    assert.equal(warnings.length, 2);
-    assert.match(warnings[0], /is stored as \{\}/);
-    assert.match(warnings[1], /Invalid Date in "at" is stored as null/);
+    assert.deepEqual(await texts(weir.consume("/a")), []);
   },
 
-  async warns_of_an_object_with_only_private_fields() {
+  async refuses_an_object_with_only_private_fields() {
     class Money {
       #cents = 5;
       get cents() {
         return this.#cents;
       }
     }
-    const warnings = [];
-    console.warn = (text) => warnings.push(text);
     await weir.produceBatch("/a", [{}, { a: Object.create(null) }, { toJSON: () => ({}) }]);
-    assert.deepEqual(warnings, []);
-    await weir.produce("/a", new Money());
-    assert.match(warnings.join(), /the Money is stored as \{\}.*toJSON/);
+    await assert.rejects(weir.produce("/a", new Money()), /a Money cannot be stored.*toJSON/);
   },
 
   async tries_a_refused_snapshot_again_only_when_the_next_is_due() {

@@ -91,6 +91,19 @@ def a_reply_has_the_correlation_that_the_node_gave(folder: str, package: str) ->
     expect_equal(found, list(zip([job["id"] for job in node.events("-n", "/a")], wanted)))
 
 
+@scenario
+def a_null_attribute_is_absent(folder: str, package: str) -> None:
+    if package in ("go", "rust"):
+        return  # their types have no null
+    node = Server(folder)
+    client = Client(package, node)
+    client.ask("produce", namespace="/a", data="x", attributes={"user": None, "note": ""})
+    expect_equal([event["attributes"] for event in node.events()], [{"note": ""}], "attributes")
+    mistake = "WeirError" if package == "java" else "Mistake"
+    for option in "attributes", "any_attributes":  # to drop the condition would select everything
+        client.fails(mistake, "consume", patterns=["/a"], **{option: {"user": None}})
+
+
 def refusal_of_reply(client: Client, node: Server) -> dict:
     """Returns the error of a reply to a job in /a."""
     node.produce("/a", "x")

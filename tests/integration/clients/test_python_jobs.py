@@ -286,6 +286,19 @@ def a_request_takes_only_its_child_and_a_retry_is_found_by_correlation(folder: s
 
 
 @test
+def a_datetime_needs_a_zone(folder: str) -> None:
+    client = weir.Weir(f"http://127.0.0.1:{Server(folder).port}")
+    naive = datetime.now(UTC).replace(tzinfo=None) + timedelta(minutes=30)
+    for call in (
+        lambda: client.produce("/a", at=naive),
+        lambda: client.transact(weir.Append("/a", ["x"], at=naive)),
+        lambda: client.consume("/a", since=naive),
+        lambda: client.erase("/a", before=naive),
+    ):
+        expect("timezone.utc" in raised(ValueError, call), "no remedy")
+
+
+@test
 def each_guess_about_a_time_is_logged_once(folder: str) -> None:
     node = Server(folder, env={"WEIR_ADMIN_TOKEN": ADMIN})
     client = weir.Weir(f"http://127.0.0.1:{node.port}", token=ADMIN)
@@ -298,7 +311,6 @@ def each_guess_about_a_time_is_logged_once(folder: str) -> None:
     expect_equal(logged, [], "needless warnings")
     for count, call in enumerate(
         [
-            lambda: client.produce("/a", at=later.replace(tzinfo=None)),
             lambda: list(client.consume("/a", since="2020-01-31 10:00")),
             lambda: client.set_token_expiry("a", time.time() + 60),
         ]

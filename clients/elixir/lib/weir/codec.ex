@@ -134,6 +134,17 @@ defmodule Weir.Codec do
     end
   end
 
+  @doc "Returns the values of the parameter `attr` that select events."
+  @spec conditions(Weir.attributes() | nil) :: [binary()]
+  def conditions(attributes) do
+    # Without the condition, the node would deliver all events.
+    for {key, value} <- attributes || [], nil in List.flatten([value]) do
+      raise ArgumentError, "nil cannot select events: give #{inspect(key)} a value, or omit it"
+    end
+
+    attr(attributes)
+  end
+
   @doc "Returns the values of the parameter `attr-any`."
   @spec attr_any(Weir.attributes() | nil) :: [binary()]
   def attr_any(attributes) do
@@ -141,7 +152,7 @@ defmodule Weir.Codec do
     for {key, []} <- attributes(attributes),
         do: raise(ArgumentError, ":any_attributes needs at least one value for #{inspect(key)}")
 
-    attr(attributes)
+    conditions(attributes)
   end
 
   @doc "Returns a warning for each key of which a selection demands several values at once."
@@ -182,7 +193,7 @@ defmodule Weir.Codec do
   def data(binary) when is_binary(binary), do: binary
   def data(term), do: IO.iodata_to_binary(encode(term))
 
-  @doc "Returns all values of each key, which a keyword list may repeat."
+  @doc "Returns all values of each key, which a keyword list may repeat. `nil` is absent."
   @spec attributes(Weir.attributes() | nil) :: %{String.t() => [binary()]}
   def attributes(pairs) do
     (pairs || [])
@@ -190,6 +201,7 @@ defmodule Weir.Codec do
     |> Map.new(fn {key, all} -> {key, values(all)} end)
   end
 
+  defp values(nil), do: []
   defp values(list) when is_list(list), do: Enum.flat_map(list, &values/1)
 
   defp values(value),

@@ -106,7 +106,7 @@ defmodule Weir.Queue do
 
   defp parameter({key, ms}) when key in @durations, do: {key, Codec.duration(ms)}
   defp parameter({:since, time}), do: {:since, Codec.time(time)}
-  defp parameter({:attributes, attributes}), do: {:attr, Codec.attr(attributes)}
+  defp parameter({:attributes, attributes}), do: {:attr, Codec.conditions(attributes)}
   defp parameter({:any_attributes, attributes}), do: {:attr_any, Codec.attr_any(attributes)}
   defp parameter({:paused, false}), do: {:paused, "false"}
   defp parameter(other), do: other

@@ -45,7 +45,7 @@ defmodule Weir.Reader do
     query = [
       namespace: Codec.patterns(patterns),
       since: Codec.time(opts[:since]),
-      attr: Codec.attr(opts[:attributes]),
+      attr: Codec.conditions(opts[:attributes]),
       attr_any: Codec.attr_any(opts[:any_attributes]),
       on_gone: opts[:on_gone] == :continue && :continue,
       cursors: true

@@ -18,7 +18,7 @@ defmodule Weir.Serializer do
   def prepare(%NewEvent{data: nil} = event, _serializer, _shared), do: event
 
   def prepare(%NewEvent{data: data} = event, serializer, shared) do
-    typed? = Enum.any?([shared, event.attributes], &Codec.attributes(&1)["type"])
+    typed? = Enum.any?([shared, event.attributes], &match?([_ | _], Codec.attributes(&1)["type"]))
     type = event.type || if(is_struct(data) and not typed?, do: data.__struct__)
 
     case serializer.serialize(data) do

@@ -257,7 +257,6 @@ END_TEST
 START_TEST(json_values_of_attributes_are_read_compactly)
 {
     static const char *const expected[] = {"2.50",
-                                           "null",
                                            "1",
                                            "a",
                                            "[2,3]",
@@ -268,12 +267,12 @@ START_TEST(json_values_of_attributes_are_read_compactly)
                                            "{\"x\":\"y\"}"};
     struct event_json read = {0};
     read_good(&read, "{\"attributes\":{\"a\":2.50,\"b\":null,"
-                     "\"list\":[1,\"a\",[2, 3],{ \"base64\" : \"YQ==\" }],\"c\":{ },"
+                     "\"list\":[1,null,\"a\",[2, 3],{ \"base64\" : \"YQ==\" }],\"c\":{ },"
                      "\"d\":{\"base64\":5},\"e\":{\"base64\":\"\",\"x\":1},\"f\":{\"x\":\"y\"}}}");
     ck_assert_uint_eq(read.attributes_count, sizeof expected / sizeof expected[0]);
     for (size_t i = 0; i < read.attributes_count; i++) {
         ck_assert_msg(bytes_equal(read.attributes[i].value, bytes_of_text(expected[i])), "%zu", i);
-        ck_assert(read.attributes[i].value_is_text == (i != 5));
+        ck_assert(read.attributes[i].value_is_text == (i != 4));
     }
     event_json_deinit(&read);
 }

@@ -12,6 +12,7 @@ import java.nio.file.Path;
 import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
@@ -443,7 +444,7 @@ final class Adapter {
   private static List<String> strings(JsonNode value) {
     return value.isArray()
         ? StreamSupport.stream(value.spliterator(), false).map(JsonNode::asText).toList()
-        : List.of(value.asText());
+        : Collections.singletonList(value.isNull() ? null : value.asText());
   }
 
   private static Duration seconds(JsonNode value) {

@@ -48,14 +48,14 @@ public final class NewEvent {
     return text(Json.encode(value, mapper));
   }
 
-  /** Adds an attribute. A key may be repeated. */
+  /** Adds an attribute. A key may be repeated. A null value adds nothing. */
   public NewEvent withAttribute(String key, String value) {
-    return adding(key, value);
+    return value == null ? this : adding(key, value);
   }
 
   /** Adds an attribute with a binary value. */
   public NewEvent withAttribute(String key, byte[] value) {
-    return adding(key, Map.of("base64", value.clone()));
+    return value == null ? this : adding(key, Map.of("base64", value.clone()));
   }
 
   /** Names the event that has caused this event. */

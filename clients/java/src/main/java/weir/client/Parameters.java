@@ -92,8 +92,11 @@ record Parameters(Map<String, Object> values) {
     if (key.contains("=")) {
       throw new IllegalArgumentException("the key of an attribute must not contain '='");
     }
+    if (value == null) { // without the condition, the node would deliver all events
+      throw new IllegalArgumentException("null cannot select events: give " + key + " a value");
+    }
     var all = new ArrayList<Object>((List<?>) values.getOrDefault(name, List.of()));
-    all.add(key + "=" + requireNonNull(value));
+    all.add(key + "=" + value);
     return with(name, all);
   }
 
