@@ -207,7 +207,7 @@ export interface UpdateOptions extends DecideOptions, Pick<ConsumeOptions, "onGo
 }
 
 export interface Snapshots<State> {
-  /** The snapshots of the namespace /a/7 go to FOLDER/a/7. */
+  /** The snapshots of the namespace /a/7 go to FOLDER/NAME/a/7. */
   folder: string;
   /** Change it whenever the same events give another state. */
   revision: number | string;
@@ -224,7 +224,7 @@ export interface AggregateOptions<State> {
   /** Returns the state after the event. */
   apply: (state: State, event: WeirEvent) => State;
   snapshots?: Snapshots<State>;
-  /** For a further kind of aggregate in the same namespaces: its snapshots go to FOLDER/NAME. */
+  /** Snapshots need it. It keeps them from other kinds of aggregate on the same namespaces. */
   name?: string;
 }
 

@@ -38,8 +38,12 @@ export class Aggregate {
     }
     if (snapshots !== undefined) {
       checkSnapshots(snapshots);
+      if (name === undefined) {
+        throw new TypeError('an aggregate with snapshots needs a name, such as "balance", so ' +
+          'that it loads only its own. name: "" keeps snapshots that were stored without a name');
+      }
     }
-    if (name !== undefined && (typeof name !== "string" || !/^[\w-]+$/.test(name))) {
+    if (name !== undefined && (typeof name !== "string" || !/^[\w-]*$/.test(name))) {
       throw new TypeError("the name of an aggregate consists of letters, digits, _ and -");
     }
     this.name = name;

@@ -42,7 +42,7 @@ loaded_names: ContextVar[set[str] | None] = ContextVar("loaded_names", default=N
 
 @dataclass(frozen=True, slots=True)
 class Snapshots:
-    """The snapshots of the namespace /a/7 go to FOLDER/a/7, after `every` new events.
+    """The snapshots of the namespace /a/7 go to FOLDER/NAME/a/7, after `every` new events.
 
     Change `revision` whenever the same events give another state. The state must consist of JSON's
     own types, unless `encode` and `decode` convert it to and from them. A snapshot is stored only
@@ -67,8 +67,7 @@ class Snapshots:
 class Aggregate(Generic[State]):
     """`initial` makes the state of an empty namespace. `apply` returns the state after an event.
 
-    Give each further kind of aggregate that reads the same namespaces a `name`. Its snapshots then
-    go to FOLDER/NAME/a/7, where the other kinds do not find them.
+    Snapshots need a `name`, which keeps them from other kinds of aggregate on the same namespaces.
     """
 
     initial: Callable[[], State]
@@ -81,7 +80,12 @@ class Aggregate(Generic[State]):
             raise TypeError("initial is a function that makes a new state, such as lambda: 0")
         if inspect.iscoroutinefunction(self.apply):
             raise TypeError("apply must return the state at once, so it cannot be async")
-        if self.name is not None and not re.fullmatch(r"[A-Za-z0-9_-]+", self.name):
+        if self.snapshots and self.name is None:
+            raise ValueError(
+                "an aggregate with snapshots needs a name, such as name='balance', so that it "
+                "loads only its own. name='' keeps the snapshots that were stored without a name"
+            )
+        if self.name is not None and not re.fullmatch(r"[A-Za-z0-9_-]*", self.name):
             raise ValueError("the name of an aggregate consists of letters, digits, _ and -")
 
 

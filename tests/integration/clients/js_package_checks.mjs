@@ -537,7 +537,8 @@ const checks = {
       let warning = "";
       console.warn = (text) => (warning = text);
       const snapshots = { folder: `/s${index}`, revision: 1, every: 1, ...conversion };
-      const show = new client.Aggregate({ initial: () => 0, apply: () => state, snapshots });
+      const show = new client.Aggregate(
+        { initial: () => 0, apply: () => state, snapshots, name: "" });
       await weir.load("/show", show);
       assert.match(warning, fault ?? /^$/);
       assert.equal(!(await weir.last(`/s${index}/show`)), Boolean(fault), warning);
@@ -586,7 +587,7 @@ const checks = {
     const encode = () => ++encodings;
     const snapshots = { folder: "/s", revision: 1, every: 2, encode, decode: String };
     const load = (more) => weir.load("/a", new client.Aggregate(
-      { initial: () => 0, apply: () => 0, snapshots: { ...snapshots, ...more } }));
+      { initial: () => 0, apply: () => 0, snapshots: { ...snapshots, ...more }, name: "" }));
     for (const count of [0, 1, 1, 2]) {
       await weir.produce("/a", 1, { expect: "any" });
       await load();

@@ -86,6 +86,8 @@ def a_named_aggregate_has_its_own_snapshots_in_both_packages(folder):
     expect_equal(len(events_of(node, "/snapshots/fees" + NAME)), 1, "snapshots of fees")
     for client in (python, javascript):
         client.fails("Mistake", "load", namespace=NAME, name="a/b")
+        unnamed = client.fails("Mistake", "load", namespace=NAME, snapshots=SNAPSHOTS, name=None)
+        expect("needs a name" in unnamed["detail"], "the error has no remedy", unnamed)
 
 
 @scenario

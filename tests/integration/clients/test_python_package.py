@@ -590,7 +590,7 @@ def a_snapshot_is_stored_only_if_it_decodes_to_the_same_state(folder):
         for index, (fault, state, encode, decode) in enumerate(cases):
             kept = weir.Snapshots(f"/s{index}", revision=1, every=1, encode=encode, decode=decode)
             with mock.patch("weir._cluster.log") as log:
-                client.load("/show", weir.Aggregate(int, lambda *_, state=state: state, kept))
+                client.load("/show", weir.Aggregate(int, lambda *_, state=state: state, kept, ""))
             said = "".join(call.args[2] for call in log.warning.call_args_list)
             expect(fault in said if fault else not said, f"case {index}", said)
             expect_equal(client.last(f"/s{index}/show") is None, bool(fault), f"case {index}")
@@ -605,10 +605,10 @@ def a_refused_snapshot_is_tried_again_only_when_the_next_is_due(folder):
         for count in (0, 1, 1, 2):
             client.produce("/a", 1, expect="any")
             for _ in range(2):
-                client.load("/a", weir.Aggregate(set, lambda state, _: state, kept))
+                client.load("/a", weir.Aggregate(set, lambda state, _: state, kept, ""))
             expect_equal(encode.call_count, count, "encodings")
         corrected = dataclasses.replace(kept, decode=set)
-        client.load("/a", weir.Aggregate(set, lambda state, _: state, corrected))
+        client.load("/a", weir.Aggregate(set, lambda state, _: state, corrected, ""))
         expect(client.last("/s/a"), "no snapshot after decode was corrected")
 
 

@@ -83,7 +83,7 @@ def the_aggregate_sells_each_item_once_while_copies_and_the_node_are_killed(fold
     orders = [f"order-{n} {'done' if n <= 100 else 'sold out'}" for n in range(1, 121)]
     expect_equal(said, ["delivery done", *orders, "0 left"], "the output")
     expect_equal(data_of(server, "/stock/milk"), ["100"] + ["1"] * 100, "the events")
-    expect(data_of(server, "/snapshots/stock/milk"), "there is no snapshot")
+    expect(data_of(server, "/snapshots/count/stock/milk"), "there is no snapshot")
 
 
 @test

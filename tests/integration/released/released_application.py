@@ -26,7 +26,7 @@ def load_balance(server):
         applied.append(event.json())
         return balance + event.json()
 
-    account = Aggregate(lambda: 0, apply, Snapshots("/snapshots", revision=1, every=3))
+    account = Aggregate(lambda: 0, apply, Snapshots("/snapshots", revision=1, every=3), name="")
     with Weir(f"http://127.0.0.1:{server.port}") as client:
         return client.load(ACCOUNT, account).state, applied
 

@@ -72,8 +72,8 @@ function partOf({ namespace, events, expect, delay, at, cancel, ...bound }) {
     : new Check(namespace, options);
 }
 
-const account = (snapshots, applied = [], name = undefined) => new Aggregate({
-  name,
+const account = (snapshots, applied = [], name = "") => new Aggregate({
+  name: name ?? undefined,
   initial: () => 0,
   apply: (balance, item) => applied.push(item) && balance + item.json(),
   snapshots,
@@ -207,6 +207,7 @@ const commands = {
   async load_types({ namespace, snapshots, converts }) {
     const conversion = converts && { encode: (set) => [...set], decode: (list) => new Set(list) };
     const { state } = await weir.load(namespace, new Aggregate({
+      name: "",
       initial: () => new Set(),
       apply: (types, item) => types.add(item.type),
       snapshots: { ...snapshots, ...conversion },

@@ -220,7 +220,7 @@ async def transact(client, parts, key=None):
     return dataclasses.asdict(committed)
 
 
-def account(snapshots=None, applied=None, name=None):
+def account(snapshots=None, applied=None, name=""):
     def apply(balance, event):
         if applied is not None:
             applied.append(event)
@@ -229,7 +229,7 @@ def account(snapshots=None, applied=None, name=None):
     return weir.Aggregate(int, apply, snapshots and weir.Snapshots(**snapshots), name)
 
 
-async def load(client, namespace, snapshots=None, name=None):
+async def load(client, namespace, snapshots=None, name=""):
     applied = []
     loaded = await result(client.load(namespace, account(snapshots, applied, name)))
     return [loaded.state, loaded.version, len(applied)]
@@ -239,7 +239,7 @@ async def load_types(client, namespace, snapshots, converts):
     """The state is a set, which JSON cannot hold."""
     conversion = {"encode": sorted, "decode": set} if converts else {}
     kept = weir.Snapshots(**snapshots, **conversion)
-    aggregate = weir.Aggregate(set, lambda types, event: types | {event.type}, kept)
+    aggregate = weir.Aggregate(set, lambda types, event: types | {event.type}, kept, "")
     return sorted((await result(client.load(namespace, aggregate))).state)
 
 
