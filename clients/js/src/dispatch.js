@@ -119,7 +119,8 @@ export class Dispatched {
     const { method = "GET", body = null } = init, headers = headerList(init);
     return new Promise((resolve, reject) => {
       this.#wake = () => (this.status ? resolve(undefined) : reject(this.#failure));
-      const request = { origin, path, method, headers, body, maxRedirections: 0 };
+      // With HTTP/2, an aborted request leaves its dead connection in use for all later ones.
+      const request = { origin, path, method, headers, body, maxRedirections: 0, allowH2: false };
       dispatcher.dispatch(request, interfaceVersion === 1 ? this : new SecondInterface(this));
     });
   }

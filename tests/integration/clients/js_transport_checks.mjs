@@ -9,6 +9,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import http from "node:http";
+import http2 from "node:http2";
 import https from "node:https";
 import { createRequire } from "node:module";
 import net from "node:net";
@@ -274,6 +275,23 @@ const checks = {
 };
 
 const checksWithUndici = {
+  async a_dead_connection_to_a_proxy_with_http2_is_replaced() {
+    if (mode === "fetch") { // it chooses the protocol itself
+      return;
+    }
+    const identity = { cert: file("node.pem"), key: file("node.key"), allowHTTP1: true };
+    let deadPort;
+    const proxy = http2.createSecureServer(identity, asNode((request, response) => {
+      deadPort ??= request.socket.remotePort;
+      if (request.socket.remotePort !== deadPort) {
+        response.end(line("x") + END);
+      }
+    }));
+    useDispatcher(new undici.Agent({ connect: { ca: file("authority.pem") } }));
+    const weir = new Weir(await listen(proxy, "https"), { timeout: 4000 });
+    assert.deepEqual(await texts(weir.consume("/a")), ["x"]);
+  },
+
   async a_search_trusts_the_authority_of_the_agent() {
     const identity = { cert: file("node.pem"), key: file("node.key") };
     const better = https.createServer(identity, asNode((_, response) => response.end(line("x"))));
