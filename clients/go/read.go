@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// The values of [ReadConfig.From] and [SubscriptionConfig.From], besides a cursor or an ID.
+// The values of [ReadConfig.From] and [SubscriptionConfig.From], besides a cursor.
 const (
 	Beginning = "beginning"
 	End       = "end"
@@ -31,7 +31,8 @@ type ReadConfig struct {
 
 	AnyAttributes Attributes // only events with one of the values of each name
 
-	From       string    // start at a cursor, an event's ID, Beginning or End
+	From       string    // start at a cursor, Beginning or End
+	FromID     string    // begin a range of IDs; it cannot continue a read
 	Since      time.Time // start at a time
 	Last       int       // start this many events before the end
 	FromNumber uint64    // start at a number of one namespace, and skip plain events
@@ -68,6 +69,18 @@ func (c *Client) Read(ctx context.Context, config ReadConfig) iter.Seq2[Event, e
 	}
 }
 
+// startOf returns the value of the parameter "from".
+func startOf(from, id string) (string, error) {
+	if from != "" && id != "" {
+		return "", invalid("From and FromID both say where to start: set one of them")
+	}
+	if from != "" && '0' <= from[0] && from[0] <= '9' {
+		return "", invalid("From does not take an ID, which would miss events that arrive late: " +
+			"continue from an event's Cursor, or set FromID for a range of IDs")
+	}
+	return cmp.Or(from, id), nil
+}
+
 // A reader is the state of one read, across its connections.
 type reader struct {
 	config ReadConfig
@@ -84,6 +97,11 @@ type reader struct {
 
 func (r *reader) run(ctx context.Context) error {
 	config := &r.config
+	from, err := startOf(config.From, config.FromID)
+	if err != nil {
+		return err
+	}
+	config.From = from
 	r.call.client.warnOfContradictions(ctx, config.Attributes)
 	if config.Follow || config.WaitFor != "" {
 		r.call.role = held

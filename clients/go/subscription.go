@@ -53,8 +53,9 @@ type SubscriptionConfig struct {
 
 	AnyAttributes Attributes // only events with one of the values of each name
 
-	From  string    // start at a cursor, an event's ID, Beginning or End
-	Since time.Time // start at a time
+	From   string    // start at a cursor, Beginning or End
+	FromID string    // start at this ID
+	Since  time.Time // start at a time
 
 	// GroupKey names the events that go to one worker at a time: "none", "namespace", a count of
 	// the namespace's components, or "attribute:NAME".
@@ -101,9 +102,13 @@ func subscriptionPath(name string) string {
 // Subscribe creates a durable subscription unless it exists, so a program can call it at each
 // start. It returns [ErrConflict] if the subscription has another definition.
 func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error {
+	from, err := startOf(config.From, config.FromID)
+	if err != nil {
+		return err
+	}
 	query := params{
 		"namespace": config.Patterns,
-		"from":      config.From,
+		"from":      from,
 		"since":     config.Since,
 		"group-key": config.GroupKey,
 	}
@@ -118,7 +123,6 @@ func (c *Client) Subscribe(ctx context.Context, config SubscriptionConfig) error
 	}
 	c.warnOfContradictions(ctx, config.Attributes)
 	var present wireDelivery
-	var err error
 	if config.Update {
 		present, err = c.subscribeAndUpdate(ctx, config.Name, query, config.Delivery)
 	} else {

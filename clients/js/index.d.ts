@@ -165,8 +165,10 @@ export interface Selection {
 }
 
 export interface ConsumeOptions extends ReadOptions, Selection {
-  /** A cursor, "beginning" (default), "end" or an event's id. */
+  /** A cursor, "beginning" (default) or "end". */
   start?: string;
+  /** Begins a range of ids. It cannot continue a read, because it misses events that come late. */
+  fromId?: string;
   /** Starts at this time, such as a Date or "10m". */
   since?: Date | string;
   /** Starts this many events before the end. */
@@ -237,8 +239,8 @@ export interface Loaded<State> {
 /** Returns the results of an event. It may be called again, and must have no side effects. */
 export type Handler = (event: WeirEvent) => readonly Part[] | Promise<readonly Part[]>;
 
-export interface ProcessOptions extends Pick<ConsumeOptions, "onGone" | "onRestore"> {
-  /** Where the first run begins: a cursor, "beginning" (default), "end" or an event's id. */
+export interface ProcessOptions extends Pick<ConsumeOptions, "fromId" | "onGone" | "onRestore"> {
+  /** Where the first run begins: a cursor, "beginning" (default) or "end". */
   start?: string;
   /** Ends when no event has come for this time. Without it, the nodes are tried for ever. */
   idle?: number;
@@ -257,6 +259,7 @@ export interface RequestOptions extends Abortable {
 
 export interface SubscribeOptions extends SubscriptionSettings, Selection, Abortable {
   start?: string;
+  fromId?: string;
   since?: Date | string;
   order?: "arrival" | "stable";
   /** Events with the same key go to one worker at a time, such as "namespace". */
@@ -441,8 +444,9 @@ export interface Namespace {
 
 /** Give one of these options. */
 export interface ResetOptions extends Abortable {
-  /** A cursor, an event's id, "beginning" or "end". */
+  /** A cursor, "beginning" or "end". */
   start?: string;
+  fromId?: string;
   since?: Date | string;
   fromNumber?: number;
 }

@@ -60,6 +60,7 @@ defmodule Weir do
 
   @type select_option ::
           {:from, String.t() | :beginning | :end}
+          | {:from_id, String.t()}
           | {:since, DateTime.t() | String.t()}
           | {:from_number, pos_integer()}
           | {:attributes | :any_attributes, attributes()}
@@ -222,7 +223,8 @@ defmodule Weir do
   ## Options
 
     * `:follow` - wait for new events, and for nodes that are down
-    * `:from` - start at a cursor, an event's id, `:beginning` or `:end`
+    * `:from` - start at a cursor, `:beginning` or `:end`
+    * `:from_id` - begin a range of ids; it cannot continue a read
     * `:since`, `:last`, `:from_number` - start at a time, the last N events, or a number
     * `:limit`, `:before`, `:until` - end after N events, before an id, or with an id
     * `:attributes`, `:parent` - only events that have these

@@ -2,7 +2,7 @@
 // index.d.ts describes them.
 
 import {
-  SETTINGS, checkOptions, checkText, duration, settingParameters, subscriptionTarget,
+  SETTINGS, checkOptions, checkText, duration, settingParameters, startOf, subscriptionTarget,
   warnOfMissingZone, withParameters,
 } from "./options.js";
 
@@ -136,10 +136,10 @@ export class Managing {
 
   /** @type {Declared["resetSubscription"]} */
   async resetSubscription(name, options) {
-    checkOptions(options, "start since fromNumber signal");
-    const { start, since, fromNumber, signal } = options;
+    checkOptions(options, "start fromId since fromNumber signal");
+    const { since, fromNumber, signal } = options;
     warnOfMissingZone(this.#nodes, since);
-    const place = { from: start, since, "from-number": fromNumber };
+    const place = { from: startOf(options), since, "from-number": fromNumber };
     const target = withParameters(`${subscriptionTarget(name)}/reset`, place);
     return this.#change("POST", target, { signal }, "check the subscription's cursor");
   }

@@ -52,6 +52,21 @@ export function textList(value, subject) {
   return list;
 }
 
+/**
+ * Returns the value of the parameter `from`.
+ * @param {{start?: string, fromId?: string}} options
+ */
+export function startOf({ start, fromId }) {
+  if (start && fromId) {
+    throw new TypeError("start and fromId both say where to start: pass one of them");
+  }
+  if (/^\d/.test(start ?? "")) {
+    throw new TypeError("start does not take an id, which would miss events that arrive late: " +
+      "continue from an event's cursor, or pass fromId for a range of ids");
+  }
+  return start ?? fromId;
+}
+
 /** @param {number | undefined} ms */
 export const duration = (ms) => (ms === undefined ? undefined : `${Math.ceil(ms)}ms`);
 

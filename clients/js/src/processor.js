@@ -12,7 +12,7 @@ import {
   BadRequest, Conflict, Denied, Gone, Unavailable, VersionConflict, goneInProcessor, withNote,
 } from "./errors.js";
 import { pause } from "./nodes.js";
-import { checkOptions, checkText, textList, withParameters } from "./options.js";
+import { checkOptions, checkText, startOf, textList, withParameters } from "./options.js";
 import { compilePattern } from "./pattern.js";
 import { NewEvent } from "./produce.js";
 import { Reader, readNewest } from "./reader.js";
@@ -96,8 +96,8 @@ export class Processor {
    */
   constructor(nodes, position, patterns, handler, options) {
     checkText(position, "the namespace of the position");
-    checkOptions(options, "start idle onGone onRestore signal");
-    const { start = "beginning", idle = Infinity } = options;
+    checkOptions(options, "start fromId idle onGone onRestore signal");
+    const { idle = Infinity } = options, start = startOf(options) ?? "beginning";
     if (typeof handler !== "function" || !(idle >= 0)) {
       throw new TypeError("process() needs a function, and an idle time of at least 0");
     }
@@ -259,7 +259,8 @@ export class Processor {
     };
     const target = withParameters("/events", { namespace: this.patterns });
     const start = this.#batch.cursor;
-    return new Reader(this.nodes, target, { start, onGone: this.onGone && note, ...options });
+    const place = /^\d/.test(start) ? { fromId: start } : { start };
+    return new Reader(this.nodes, target, { ...place, onGone: this.onGone && note, ...options });
   }
 
   /**

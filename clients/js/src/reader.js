@@ -7,13 +7,14 @@ import { WeirEvent } from "./event.js";
 import { Exchange } from "./exchange.js";
 import { Retries } from "./nodes.js";
 import {
-  checkOptions, duration, namespaceTarget, selectionParameters, warnOfMissingZone, withParameters,
+  checkOptions, duration, namespaceTarget, selectionParameters, startOf, warnOfMissingZone,
+  withParameters,
 } from "./options.js";
 import { Search } from "./search.js";
 
 const HEARTBEAT_MAX = 2500;
-const OPTIONS = "start since last fromNumber latest limit follow attributes anyAttributes " +
-  "parent order until before onGone onRestore onCaughtUp waitFor linearizable signal";
+const OPTIONS = "start fromId since last fromNumber latest limit follow attributes " +
+  "anyAttributes parent order until before onGone onRestore onCaughtUp waitFor linearizable signal";
 
 /**
  * Yields the parsed lines of an answer, as many at once as have arrived whole.
@@ -81,15 +82,16 @@ export class Reader {
     warnOfMissingZone(nodes, options.since);
     this.#nodes = nodes;
     this.#target = target;
-    this.#options = options;
+    const start = startOf(options);
+    this.#options = { ...options, start };
     // A resumed read of the last events must not go on to newer events.
     const last = options.follow ? undefined : options.last;
     this.#left = Math.min(options.limit ?? Infinity, last || Infinity);
-    this.cursor = options.start?.startsWith("c") ? options.start : undefined;
+    this.cursor = start?.startsWith("c") ? start : undefined;
     const isFiltered = options.latest || options.attributes || options.anyAttributes ||
       options.parent;
     this.#counts = options.fromNumber !== undefined && !isFiltered;
-    const hasStart = options.start || options.since || options.last;
+    const hasStart = start || options.since || options.last;
     this.#nextNumber = this.#counts && !hasStart ? options.fromNumber : undefined;
   }
 

@@ -2,8 +2,8 @@
 
 import { Conflict, NotFound, withNote } from "./errors.js";
 import {
-  SETTINGS, checkOptions, selectionParameters, settingParameters, subscriptionTarget, textList,
-  warnOfMissingZone, withParameters,
+  SETTINGS, checkOptions, selectionParameters, settingParameters, startOf, subscriptionTarget,
+  textList, warnOfMissingZone, withParameters,
 } from "./options.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
@@ -74,13 +74,13 @@ async function putWithOwnSettings(nodes, path, target, signal) {
  */
 export async function subscribe(nodes, name, patterns, options) {
   checkOptions(options,
-    `start since attributes anyAttributes order groupKey ${SETTINGS} rate update signal`);
+    `start fromId since attributes anyAttributes order groupKey ${SETTINGS} rate update signal`);
   const { since, order, rate, update, signal } = options;
   warnOfMissingZone(nodes, since);
   const path = subscriptionTarget(name), given = settingParameters(options);
   const target = withParameters(path, {
     namespace: textList(patterns, "a pattern"),
-    from: options.start,
+    from: startOf(options),
     ...selectionParameters(nodes, options),
     "group-key": options.groupKey,
     since, order,

@@ -143,7 +143,7 @@ export class Weir extends Managing {
     try {
       signal?.throwIfAborted();
       [reply] = await new Reader(this.#nodes, target, {
-        start: id, parent: id, follow: true, limit: 1, onGone() {}, signal: waiting.signal,
+        fromId: id, parent: id, follow: true, limit: 1, onGone() {}, signal: waiting.signal,
       }).toArray();
     } catch (error) {
       signal?.throwIfAborted();

@@ -10,7 +10,7 @@ from typing import Any, Concatenate, ParamSpec, Self, TypeVar
 from ._aggregates import Aggregate, Loaded
 from ._blobs import Download
 from ._client import AsyncWeir, Source
-from ._events import Duration, Event, Produced, Timer
+from ._events import Duration, Event, Produced, Timer, start_of
 from ._handling import Handling, log_failure
 from ._http import CONNECTIONS_DEFAULT
 from ._interrupts import SignalWatch, is_handling_interrupt
@@ -246,7 +246,8 @@ class Weir:
         patterns: str | Sequence[str],
         handle: Callable[[Event], Iterable[Part]],
         *,
-        start: str = "beginning",
+        start: str | None = None,
+        from_id: str | None = None,
         idle: Duration | None = None,
         on_gone: OnGone | None = None,
         on_restore: OnRestore = "fail",
@@ -254,9 +255,11 @@ class Weir:
         """Stores the parts that `handle` returns for each matching event, exactly once.
 
         `position` is a namespace in which only this processor and its copies record their
-        progress. `start` counts for the first run. `handle` may be called again for an event, so
-        it must have no side effects. It runs for ever, or until no event has come for `idle`.
+        progress. `start` or `from_id` counts for the first run. `handle` may be called again for an
+        event, so it must have no side effects. It runs for ever, or until no event has come for
+        `idle`.
         """
+        start = start_of(start, from_id) or "beginning"
         cluster = self._inner._cluster
         run(Processor(cluster, position, patterns, handle, start, idle, on_gone, on_restore).run())
 

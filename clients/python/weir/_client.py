@@ -31,6 +31,7 @@ from ._events import (
     pattern_list,
     pattern_of,
     seconds_of,
+    start_of,
     time_text,
     to_json,
 )
@@ -254,6 +255,7 @@ class AsyncWeir(Managing):
         *patterns: str | Iterable[str],
         follow: bool = False,
         start: str | None = None,
+        from_id: str | None = None,
         since: datetime | str | None = None,
         last: int | None = None,
         from_number: int | None = None,
@@ -273,10 +275,11 @@ class AsyncWeir(Managing):
         """Iterates over the events that match a pattern, or over all events.
 
         In a pattern, `*`, `?`, `[` and `\\` are special: to read a name, pass `pattern_of(name)`.
-        `start` is a cursor, an event's id, "beginning" or "end". With `follow`, it waits for new
-        events, and never gives up on the nodes. With `latest`, it yields the last event of each
-        namespace. Removed events raise Gone, unless `on_gone` takes the notice. A cursor that is
-        ahead of a restored backup raises BadRequest, unless `on_restore` is "continue".
+        `start` is a cursor, "beginning" or "end". `from_id` begins a range of ids.
+        With `follow`, it waits for new events, and never gives up on the nodes. With `latest`, it
+        yields the last event of each namespace. Removed events raise Gone, unless `on_gone` takes
+        the notice. A cursor that is ahead of a restored backup raises BadRequest, unless
+        `on_restore` is "continue".
         An event must have all `attributes`, and for each key of `any_attributes` one of its values.
         """
         self._cluster.warn_of_contradictions(attributes)
@@ -285,7 +288,7 @@ class AsyncWeir(Managing):
         query = {
             "namespace": pattern_list(patterns),
             "follow": follow,
-            "from": start,
+            "from": start_of(start, from_id),
             "since": time_text(since),
             "last": last,
             "from-number": from_number,
@@ -367,7 +370,8 @@ class AsyncWeir(Managing):
         patterns: str | Sequence[str],
         handle: Handler,
         *,
-        start: str = "beginning",
+        start: str | None = None,
+        from_id: str | None = None,
         idle: Duration | None = None,
         on_gone: OnGone | None = None,
         on_restore: OnRestore = "fail",
@@ -375,9 +379,11 @@ class AsyncWeir(Managing):
         """Stores the parts that `handle` returns for each matching event, exactly once.
 
         `position` is a namespace in which only this processor and its copies record their
-        progress. `start` counts for the first run. `handle` may be called again for an event, so
-        it must have no side effects. It runs for ever, or until no event has come for `idle`.
+        progress. `start` or `from_id` counts for the first run. `handle` may be called again for an
+        event, so it must have no side effects. It runs for ever, or until no event has come for
+        `idle`.
         """
+        start = start_of(start, from_id) or "beginning"
         cluster = self._cluster
         await Processor(cluster, position, patterns, handle, start, idle, on_gone, on_restore).run()
 
@@ -427,6 +433,7 @@ class AsyncWeir(Managing):
         /,
         *patterns: str | Iterable[str],
         start: str | None = None,
+        from_id: str | None = None,
         since: datetime | str | None = None,
         ack_wait: Duration | None = None,
         retry_delay: Duration | None = None,
@@ -451,7 +458,7 @@ class AsyncWeir(Managing):
             "attr": condition_parameters(attributes),
             "attr-any": any_attribute_parameters(any_attributes),
         }
-        options |= {"namespace": pattern_list(patterns) or None, "from": start}
+        options |= {"namespace": pattern_list(patterns) or None, "from": start_of(start, from_id)}
         options["since"] = time_text(since)
         options["ack_wait"] = duration_text(ack_wait)
         options["retry_delay"] = duration_text(retry_delay)

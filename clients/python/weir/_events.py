@@ -211,6 +211,18 @@ def pattern_list(arguments: Iterable[str | Iterable[str]]) -> list[str]:
     return [pattern for each in lists for pattern in each]
 
 
+def start_of(start: str | None, from_id: str | None) -> str | None:
+    """Returns the value of the parameter `from`."""
+    if start is not None and from_id is not None:
+        raise ValueError("start and from_id both say where to start: pass one of them")
+    if start and str(start)[0].isdigit():
+        raise ValueError(
+            "start does not take an id, which would miss events that arrive late: "
+            "continue from an event's cursor, or pass from_id for a range of ids"
+        )
+    return from_id if start is None else start
+
+
 def seconds_of(duration: Duration) -> float:
     if isinstance(duration, str):
         raise TypeError(f"a duration is a number of seconds or a timedelta, not {duration!r}")

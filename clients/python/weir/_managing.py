@@ -7,7 +7,7 @@ from typing import Any, Literal, NotRequired, TypedDict, cast
 from urllib.parse import quote
 
 from ._cluster import Attempts, Cluster, log
-from ._events import Duration, duration_text, time_text, to_json, warn_of_guess
+from ._events import Duration, duration_text, start_of, time_text, to_json, warn_of_guess
 from ._http import Request
 from ._working import subscription_path
 
@@ -266,10 +266,12 @@ class Managing:
         name: str,
         *,
         start: str | None = None,
+        from_id: str | None = None,
         since: datetime | str | None = None,
         from_number: int | None = None,
     ) -> Subscription:
         """Moves a durable subscription to a new start, and returns it. Pass one of the options."""
+        start = start_of(start, from_id)
         place = {"from": start, "since": time_text(since), "from-number": from_number}
         request = _request("POST", subscription_path(name) + "/reset", **place)
         return cast(Subscription, await self._change(request, "check the subscription's cursor"))

@@ -8,7 +8,7 @@ use hyper::Method;
 use crate::event::OnGone;
 use crate::http::Request;
 use crate::selection::Selection;
-use crate::{Client, Events, Removal, Result};
+use crate::{Client, Error, Events, Removal, Result};
 
 /// The end of the year 9999, after which RFC 3339 has no times.
 pub(crate) const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
@@ -29,14 +29,20 @@ pub enum Start {
     End,
     /// After the events that this cursor covers. It works at every node.
     Cursor(String),
-    /// At this event. To continue a read, use a cursor: an id misses events that arrive late.
+    /// At the first id of a range. It cannot continue a read: it misses events that arrive late.
     Id(String),
     /// At this time.
     Time(SystemTime),
 }
 
 impl Start {
-    pub(crate) fn apply(&self, request: &mut Request) {
+    pub(crate) fn apply(&self, request: &mut Request) -> Result<()> {
+        if matches!(self, Self::Cursor(text) if text.starts_with(|c: char| c.is_ascii_digit())) {
+            return Err(Error::invalid(
+                "Start::Cursor does not take an id, which would miss events that arrive late: \
+                 continue from an event's cursor, or use Start::Id for a range of ids",
+            ));
+        }
         request.remove(&["from", "since"]);
         match self {
             Self::Beginning => request.add("from", "beginning"),
@@ -47,6 +53,7 @@ impl Start {
                 request.set("since", humantime::format_rfc3339_millis(time));
             }
         }
+        Ok(())
     }
 }
 
@@ -65,6 +72,7 @@ impl Client {
             client: self.clone(),
             request,
             selection: Selection::default(),
+            start: None,
             cursor: None,
             from_number: None,
             last: None,
@@ -82,6 +90,7 @@ pub struct Read {
     pub(crate) client: Client,
     pub(crate) request: Request,
     pub(crate) selection: Selection,
+    pub(crate) start: Option<Start>,
     pub(crate) cursor: Option<String>,
     pub(crate) from_number: Option<u64>,
     pub(crate) last: Option<u64>,
@@ -98,8 +107,8 @@ impl Read {
 
     /// Starts there instead of at the beginning.
     pub fn start(mut self, start: Start) -> Self {
-        start.apply(&mut self.request);
-        self.cursor = if let Start::Cursor(cursor) = start { Some(cursor) } else { None };
+        self.cursor = if let Start::Cursor(cursor) = &start { Some(cursor.clone()) } else { None };
+        self.start = Some(start);
         self
     }
 

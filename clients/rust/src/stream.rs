@@ -55,6 +55,9 @@ impl Events {
     }
 
     pub(crate) async fn open(mut read: Read) -> Result<Self> {
+        if let Some(start) = &read.start {
+            start.apply(&mut read.request)?;
+        }
         read.selection.apply(&read.client, &mut read.request)?;
         let mut attempts = Attempts::for_read(&read.client, &read.request);
         if read.request.has_any(&["follow"]) {

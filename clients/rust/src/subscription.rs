@@ -106,9 +106,9 @@ impl Client {
         for pattern in patterns {
             request.add("namespace", pattern.as_ref());
         }
-        let (selection, settings) = Default::default();
+        let (start, selection, settings) = Default::default();
         let (client, name) = (self.clone(), name.as_ref().into());
-        Subscribe { client, name, request, selection, settings, rate: None, updates: false }
+        Subscribe { client, name, request, start, selection, settings, rate: None, updates: false }
     }
 
     /// Changes a subscription in place. Its position, leases and counts of attempts stay.
@@ -164,6 +164,7 @@ pub struct Subscribe {
     client: Client,
     name: String,
     request: Request,
+    start: Option<Start>,
     selection: Selection,
     settings: Settings,
     rate: Option<(u32, Duration)>,
@@ -193,7 +194,7 @@ impl Subscribe {
 
     /// Starts there instead of at the beginning.
     pub fn start(mut self, start: Start) -> Self {
-        start.apply(&mut self.request);
+        self.start = Some(start);
         self
     }
 
@@ -222,6 +223,9 @@ impl Subscribe {
 
     async fn put(&self, settings: Settings) -> Result<Subscription> {
         let mut request = self.request.clone();
+        if let Some(start) = &self.start {
+            start.apply(&mut request)?;
+        }
         settings.apply(&mut request);
         Attempts::new(&self.client).call(request).await
     }

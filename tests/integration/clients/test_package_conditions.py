@@ -91,6 +91,22 @@ def a_reply_has_the_correlation_that_the_node_gave(folder: str, package: str) ->
     expect_equal(found, list(zip([job["id"] for job in node.events("-n", "/a")], wanted)))
 
 
+def mistake_in(package: str) -> str:
+    return {"go": "BadRequest", "java": "WeirError"}.get(package, "Mistake")
+
+
+@scenario
+def an_id_begins_a_range_but_does_not_continue_a_read(folder: str, package: str) -> None:
+    node = Server(folder)
+    client = Client(package, node)
+    ids = node.produce_lines("/a", ["1", "2", "3"])
+    for id in ids[1], "2.1":
+        refusal = client.fails(mistake_in(package), "consume", patterns=["/a"], start=id)
+        expect("range of" in refusal["detail"], "the error has no remedy", refusal)
+    events = client.send("consume", patterns=["/a"], from_id=ids[1]).items()
+    expect_equal([event["id"] for event in events], ids[1:], "the range")
+
+
 @scenario
 def a_null_attribute_is_absent(folder: str, package: str) -> None:
     if package in ("go", "rust"):
@@ -99,9 +115,8 @@ def a_null_attribute_is_absent(folder: str, package: str) -> None:
     client = Client(package, node)
     client.ask("produce", namespace="/a", data="x", attributes={"user": None, "note": ""})
     expect_equal([event["attributes"] for event in node.events()], [{"note": ""}], "attributes")
-    mistake = "WeirError" if package == "java" else "Mistake"
     for option in "attributes", "any_attributes":  # to drop the condition would select everything
-        client.fails(mistake, "consume", patterns=["/a"], **{option: {"user": None}})
+        client.fails(mistake_in(package), "consume", patterns=["/a"], **{option: {"user": None}})
 
 
 def refusal_of_reply(client: Client, node: Server) -> dict:

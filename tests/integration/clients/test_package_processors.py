@@ -106,7 +106,7 @@ def writes_one_position_for_an_idle_run_and_keeps_its_start(folder, package):
 def skips_the_events_before_a_start_that_is_ahead_of_the_node(folder, package):
     node = Server(folder)
     client = Client(package, node)
-    client.ask("process", **ONCE, start="50.1")
+    client.ask("process", **ONCE, from_id="50.1")
     ids = node.produce_lines("/in/a", numbers(60))
     client.ask("process", **ONCE)
     wanted = [event["data"] for event in node.events("-n", "/in/a", "--from", "50.1")]

@@ -211,7 +211,7 @@ def data_names_and_attributes_come_back_unchanged(folder):
         expect_equal((event.namespace, event.attributes), (name, attributes))
     expect_equal(client.last(name), events[-1], "last event")
     expect_equal(list(client.consume(last=2, before=events[5].id)), events[3:5], "a page")
-    expect_equal(list(client.consume(start=events[1].id, until=events[2].id)), events[1:3], "range")
+    expect_equal(list(client.consume(from_id=events[1].id, until=events[2].id)), events[1:3])
     expect_equal(client.update("/[*]", lambda _: ["first"]).number, 1, "number")
     expect_equal(client.update("/[*]", lambda history: [len(history)]).number, 2, "number")
 

@@ -38,6 +38,25 @@ defmodule Weir.Codec do
 
   def time(text) when is_binary(text) or is_nil(text), do: text
 
+  @doc "Checks the option `:from`, and turns `:from_id` into that parameter."
+  @spec start(keyword()) :: keyword()
+  def start(opts) do
+    {id, opts} = Keyword.pop(opts, :from_id)
+
+    cond do
+      opts[:from] && id ->
+        raise ArgumentError, ":from and :from_id both say where to start: pass one of them"
+
+      to_string(opts[:from]) =~ ~r/^\d/ ->
+        raise ArgumentError,
+              ":from does not take an id, which would miss events that arrive late: " <>
+                "continue from an event's cursor, or pass :from_id for a range of ids"
+
+      true ->
+        if id, do: Keyword.put(opts, :from, id), else: opts
+    end
+  end
+
   @doc "Returns a warning if the meaning of `:since` depends on the node's time zone."
   @spec guesses(term()) :: [String.t()]
   def guesses(since) do

@@ -5,7 +5,7 @@ defmodule Weir.Queue do
   alias Weir.{Attempts, Cluster, Codec, Config, Error, HTTP}
 
   @changeable ~w(attempts ack_wait concurrency retry_delay retry_delay_max)a
-  @fixed ~w(from since from_number attributes any_attributes order group_key queue
+  @fixed ~w(from from_id since from_number attributes any_attributes order group_key queue
             checkpoint_every checkpoint_after transient)a
   @durations ~w(ack_wait retry_delay retry_delay_max checkpoint_after)a
   @delays [:retry_delay, :retry_delay_max]
@@ -20,7 +20,7 @@ defmodule Weir.Queue do
   def create({config, _name} = queue, patterns, opts) do
     Enum.each(Codec.contradictions(opts[:attributes]), &Cluster.warn_once(config.name, &1))
     Enum.each(Codec.guesses(opts[:since]), &Cluster.warn_once(config.name, &1))
-    opts = Keyword.validate!(opts, [:update, :rate | @changeable ++ @fixed])
+    opts = opts |> Keyword.validate!([:update, :rate | @changeable ++ @fixed]) |> Codec.start()
     {update?, opts} = opts |> Enum.reject(&is_nil(elem(&1, 1))) |> Keyword.pop(:update)
     {rate, opts} = Keyword.pop(opts, :rate)
     wanted = rate && Codec.rate(rate)

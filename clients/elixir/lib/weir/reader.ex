@@ -7,7 +7,7 @@ defmodule Weir.Reader do
 
   @parameters ~w(follow from last from_number latest before until parent
                  order wait_for linearizable)a
-  @options ~w(since limit attributes any_attributes)a ++
+  @options ~w(from_id since limit attributes any_attributes)a ++
              [marks: false, on_gone: :fail, on_restore: :fail]
   @marks %{"caught-up" => :caught_up, "heartbeat" => :heartbeat, "end" => :end}
   @filters [:latest, :attributes, :any_attributes, :parent]
@@ -36,7 +36,7 @@ defmodule Weir.Reader do
 
   @spec stream(Weir.client(), Weir.patterns(), keyword()) :: Enumerable.t()
   def stream(client, patterns, opts) do
-    opts = Keyword.validate!(opts, @parameters ++ @options)
+    opts = opts |> Keyword.validate!(@parameters ++ @options) |> Codec.start()
 
     for key <- [:on_gone, :on_restore], opts[key] not in [:fail, :continue] do
       raise ArgumentError, "#{inspect(key)} must be :fail or :continue"

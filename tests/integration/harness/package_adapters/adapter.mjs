@@ -241,7 +241,7 @@ const commands = {
     };
     const onGone = gone ? () => print({ item: { gone: true } }) : undefined;
     return weir.process(position, patterns, handler,
-      { ...options, idle: milliseconds(idle), onGone });
+      { ...optionsOf(options), idle: milliseconds(idle), onGone });
   },
 
   // Appends the number of events in `into` to it, for each event.

@@ -41,6 +41,7 @@ type command struct {
 	Callers                   [][]command
 
 	AnyAttributes attributes `json:"any_attributes"`
+	FromID        string     `json:"from_id"`
 	PerMinute     int        `json:"per_minute"`
 	StopAfter     int        `json:"stop_after"`
 	CancelAfter   *seconds   `json:"cancel_after"`
@@ -252,7 +253,7 @@ func (c command) delivery() weir.Delivery {
 
 func (c command) consume(ctx context.Context) error {
 	config := weir.ReadConfig{
-		Patterns: c.Patterns, Follow: c.Follow, From: c.Start,
+		Patterns: c.Patterns, Follow: c.Follow, From: c.Start, FromID: c.FromID,
 		Limit: c.Limit, Last: c.Last, Latest: c.Latest,
 		Attributes: c.Attributes.converted(), AnyAttributes: c.AnyAttributes.converted(),
 	}

@@ -119,7 +119,7 @@ defmodule Adapter do
     @client
     |> Weir.stream(
       args.patterns,
-      own ++ opts(args, [:follow, :limit, :last, :latest | @selections])
+      own ++ opts(args, [:follow, :from_id, :limit, :last, :latest | @selections])
     )
     |> Enum.each(&say(%{item: item(&1)}))
   end

@@ -58,6 +58,15 @@ record Parameters(Map<String, Object> values) {
     return with("rate", jobs + "/" + millis + "ms");
   }
 
+  Parameters withStart(String start) {
+    if (!start.isEmpty() && Character.isDigit(start.charAt(0))) {
+      throw new IllegalArgumentException(
+          "from does not take an id, which would miss events that arrive late: "
+              + "continue from an event's cursor, or use fromId for a range of ids");
+    }
+    return with("from", start);
+  }
+
   Parameters withAttribute(String key, String value) {
     return withCondition("attr", key, value);
   }

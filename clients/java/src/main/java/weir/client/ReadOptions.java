@@ -29,9 +29,14 @@ public final class ReadOptions {
     return with("follow", true);
   }
 
-  /** Starts at a cursor, an event's id, {@code "beginning"} or {@code "end"}. */
+  /** Starts at a cursor, {@code "beginning"} or {@code "end"}. */
   public ReadOptions from(String start) {
-    return with("from", start);
+    return new ReadOptions(query.withStart(start), onGone, onCaughtUp);
+  }
+
+  /** Begins a range of ids. It cannot continue a read, because it misses events that come late. */
+  public ReadOptions fromId(String id) {
+    return with("from", id);
   }
 
   /** Starts at this time. */

@@ -22,9 +22,14 @@ public final class SubscriptionOptions {
         false);
   }
 
-  /** Starts at a cursor, an event's id, {@code "beginning"} or {@code "end"}. */
+  /** Starts at a cursor, {@code "beginning"} or {@code "end"}. */
   public SubscriptionOptions from(String start) {
-    return with(body.with("from", start));
+    return with(body.withStart(start));
+  }
+
+  /** Starts at the event with this id. */
+  public SubscriptionOptions fromId(String id) {
+    return with(body.with("from", id));
   }
 
   /** Selects the events with this attribute. */
