@@ -146,7 +146,7 @@ type remarks struct {
 func (c *Client) report(ctx context.Context, r remarks, namespaces ...string) {
 	if r.Mixed {
 		if minute := time.Now().Unix() / 60; c.lastMixedWarning.Swap(minute) != minute {
-			c.log.WarnContext(ctx, "weir: Update skips the plain events of a numbered namespace; "+
+			c.log.WarnContext(ctx, "weir: plain events in a numbered namespace make Update fail; "+
 				"produce with an expectation, such as AnyVersion", "namespaces", namespaces)
 		}
 	} else if r.Remark != "" {

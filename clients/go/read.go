@@ -54,6 +54,8 @@ type ReadConfig struct {
 	// OnCursor gets the positions that come without an event, as at the end. Saving them too
 	// spares a later read the events that did not match.
 	OnCursor func(cursor string)
+
+	onPlain func() // replaces the warning that plain events were skipped
 }
 
 // Read returns an iterator over events. If an answer is cut off, it continues at another node,
@@ -265,7 +267,11 @@ func (r *reader) deliver(event Event) {
 
 func (r *reader) note(ctx context.Context, mark *wireLine) {
 	config := &r.config
-	r.call.client.report(ctx, mark.remarks, config.Patterns...)
+	if mark.Mixed && config.onPlain != nil {
+		config.onPlain()
+	} else {
+		r.call.client.report(ctx, mark.remarks, config.Patterns...)
+	}
 	if gap := mark.removal(); mark.Mark == "gone" && config.OnGone != nil && !r.lastGap.covers(gap) {
 		r.lastGap = gap
 		config.OnGone(gap)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"slices"
@@ -23,6 +24,9 @@ type UpdateConfig struct {
 
 	// OnGone accepts a history with gaps, and is told of them. Without it they are an [ErrGone].
 	OnGone func(Removal)
+
+	// SkipPlain leaves out the namespace's plain events. Without it they are an [ErrConflict].
+	SkipPlain bool
 }
 
 // A DecideFunc returns the events that follow from a history, if any. It may be called several
@@ -43,7 +47,7 @@ func (c *Client) Update(
 		err := h.catchUp(ctx, c)
 		if err == nil {
 			events, err = decide(slices.Clone(h.events))
-		} else if !errors.Is(err, ErrGone) {
+		} else if !errors.Is(err, ErrGone) && !errors.Is(err, ErrConflict) {
 			return Produced{}, err
 		}
 		if err != nil || len(events) == 0 {
@@ -100,10 +104,12 @@ type history struct {
 }
 
 func (h *history) catchUp(ctx context.Context, c *Client) error {
+	hasPlain := false
 	config := ReadConfig{
 		Patterns:     []string{QuotePattern(h.config.Namespace)},
 		FromNumber:   h.version + 1,
 		Linearizable: true,
+		onPlain:      func() { hasPlain = true },
 	}
 	if h.config.OnGone != nil {
 		config.OnGone = func(removal Removal) {
@@ -117,6 +123,11 @@ func (h *history) catchUp(ctx context.Context, c *Client) error {
 		}
 		h.events = append(h.events, event)
 		h.version = max(h.version, event.Number)
+	}
+	if hasPlain && !h.config.SkipPlain {
+		return fmt.Errorf("%w: %s has plain events, which the state would lack: produce them "+
+			"again with an expectation and remove them with `weir rm ID`, or set SkipPlain",
+			ErrConflict, h.config.Namespace)
 	}
 	h.version = max(h.version, h.reported) // a notice may lack the missing numbers
 	return nil

@@ -90,7 +90,7 @@ export interface Produced {
   due?: Date;
   /** The key belongs to a timer that was cancelled, so no event will appear. */
   cancelled?: boolean;
-  /** Plain events went to a numbered namespace, where loads skip them. */
+  /** Plain events went to a numbered namespace, where loads then fail. */
   mixed?: boolean;
   /** The events are stored, but something may be wrong. */
   remark?: string;
@@ -130,7 +130,7 @@ export interface Committed {
   repeated: boolean;
   /** In a repeat, they tell only of timers, and are missing if it has none. */
   parts: PartResult[];
-  /** Plain events went to a numbered namespace, where loads skip them. */
+  /** Plain events went to a numbered namespace, where loads then fail. */
   mixed?: boolean;
   /** The transaction is stored, but something may be wrong. */
   remark?: string;
@@ -199,7 +199,12 @@ export interface ConsumeOptions extends ReadOptions, Selection {
 /** Returns the events to append, if any. It may be called again, and must change nothing. */
 export type Decide<State> = (state: State) => (Data | NewEvent)[] | Promise<(Data | NewEvent)[]>;
 
-export interface DecideOptions extends Abortable {
+export interface LoadOptions extends Abortable {
+  /** Leaves out the plain events of the namespace, which otherwise are a `Conflict`. */
+  skipPlain?: boolean;
+}
+
+export interface DecideOptions extends LoadOptions {
   /** If events were stored with this key before, their result counts, whatever `decide` says. */
   key?: string;
 }
@@ -676,7 +681,7 @@ export class Weir {
   load<State>(
     namespace: string,
     aggregate: Aggregate<State>,
-    options?: Abortable,
+    options?: LoadOptions,
   ): Promise<Loaded<State>>;
   /** Loads the aggregate, and appends the events that `decide` returns. Otherwise like `update`. */
   execute<State>(

@@ -205,11 +205,13 @@ defmodule Weir do
     * `:key` - if events were stored with it before, return their result, whatever `decide` says
     * `:from_number` - leave out earlier events
     * `:on_gone` - with `:continue`, `decide` gets a `Weir.Removal` in place of removed events
+    * `:skip_plain` - leave out the namespace's plain events, which otherwise are a `:conflict`
   """
   @spec update(client(), binary(), decide(),
           key: String.t(),
           from_number: pos_integer(),
-          on_gone: :fail | :continue
+          on_gone: :fail | :continue,
+          skip_plain: boolean()
         ) :: {:ok, Produced.t() | nil} | {:error, term()}
   def update(client, namespace, decide, opts \\ []) when is_function(decide, 1),
     do: Update.run(Cluster.config(client), namespace, decide, opts)

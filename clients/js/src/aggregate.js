@@ -6,7 +6,8 @@
 // events.
 
 import {
-  BadRequest, Denied, Gone, Unavailable, UnknownOutcome, VersionConflict, goneInAggregate, withNote,
+  BadRequest, Denied, Gone, Unavailable, UnknownOutcome, VersionConflict, goneInAggregate,
+  plainInHistory, withNote,
 } from "./errors.js";
 import { checkSame } from "./json.js";
 import { checkOptions, checkText, namespaceTarget } from "./options.js";
@@ -198,9 +199,9 @@ export class Loader {
 
   /**
    * @param {Nodes} nodes @param {string} namespace @param {Aggregate<any>} aggregate
-   * @param {AbortSignal} [signal]
+   * @param {import("../index.js").LoadOptions} options
    */
-  constructor(nodes, namespace, aggregate, signal) {
+  constructor(nodes, namespace, aggregate, { skipPlain, signal }) {
     if (!(aggregate instanceof Aggregate)) {
       throw new TypeError("make the aggregate with new Aggregate({ initial, apply })");
     }
@@ -208,6 +209,7 @@ export class Loader {
     this.namespace = namespace;
     this.target = namespaceTarget(namespace);
     this.aggregate = aggregate;
+    this.skipPlain = skipPlain;
     this.signal = signal;
   }
 
@@ -276,9 +278,10 @@ export class Loader {
     const { nodes, target, aggregate, signal } = this;
     const options = { fromNumber: Math.max(start.version, 1), linearizable: true, signal };
     let { state, version, id } = start;
-    let isProven = id === undefined;
+    let isProven = id === undefined, hasPlain = false;
+    const reader = new Reader(nodes, target, options, () => (hasPlain = true));
     try {
-      for await (const events of new Reader(nodes, target, options).batches()) {
+      for await (const events of reader.batches()) {
         if (!isProven && events.shift()?.id !== start.id) {
           return undefined;
         }
@@ -298,6 +301,9 @@ export class Loader {
       if (isProven || (error.firstNumber ?? 0) > start.version) {
         throw goneInAggregate(this.namespace, error);
       }
+    }
+    if (hasPlain && !this.skipPlain) {
+      throw plainInHistory(this.namespace);
     }
     return isProven ? { state, version, id } : undefined;
   }

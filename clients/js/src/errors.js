@@ -195,6 +195,11 @@ export function goneInUpdate(namespace, cause, fromNumber) {
   return new Gone(message, { maybe, ...numbers, status, type });
 }
 
+/** @param {string} namespace */
+export const plainInHistory = (namespace) => new Conflict(
+  `${namespace} has plain events, which the state would lack: produce them again with an expect ` +
+  "and remove them with `weir rm ID`, or pass skipPlain: true");
+
 /** @param {string} namespace @param {Gone} cause */
 export function goneInAggregate(namespace, cause) {
   const { maybe, firstNumber, firstRemainingNumber, status, type } = cause;

@@ -324,7 +324,7 @@ export class Nodes {
   /** @param {string} namespace */
   warnOfPlain(namespace) {
     this.warnOnce(`plain events were stored in ${namespace}, which has numbered events`,
-      'load, execute and update skip them. Pass an expect, such as "any"');
+      'load, execute and update fail there. Pass an expect, such as "any"');
   }
 
   /** @param {string} namespace @param {string | undefined} timer */

@@ -69,12 +69,14 @@ export class Reader {
   /** The numbers of the last notice. */
   #told = { first: 1, last: 0 };
   #keepsCursor = false;
+  #onPlain;
 
   /**
    * @param {import("./nodes.js").Nodes} nodes @param {string} target
    * @param {import("../index.js").ConsumeOptions} options
+   * @param {() => void} [onPlain] Replaces the warning that plain events were skipped.
    */
-  constructor(nodes, target, options) {
+  constructor(nodes, target, options, onPlain) {
     checkOptions(options, OPTIONS);
     if (!["fail", "continue"].includes(options.onRestore ?? "fail")) {
       throw new TypeError('onRestore is "fail" or "continue"');
@@ -82,6 +84,7 @@ export class Reader {
     warnOfMissingZone(nodes, options.since);
     this.#nodes = nodes;
     this.#target = target;
+    this.#onPlain = onPlain;
     const start = startOf(options);
     this.#options = { ...options, start };
     // A resumed read of the last events must not go on to newer events.
@@ -288,7 +291,9 @@ export class Reader {
     if (line.mark === "gone") {
       this.#tell(line);
     }
-    if (line.mixed) {
+    if (line.mixed && this.#onPlain) {
+      this.#onPlain();
+    } else if (line.mixed) {
       const name = decodeURIComponent(this.#target.replace(/^\/events(\?namespace=)?/, ""));
       this.#nodes.warnOnce(`plain events in ${name} were skipped`,
         "they were stored without an expect, so they have no numbers");

@@ -1,6 +1,6 @@
 // The loop that reads a namespace, decides, and appends if no other writer was faster.
 
-import { Gone, Unavailable, VersionConflict, goneInUpdate } from "./errors.js";
+import { Gone, Unavailable, VersionConflict, goneInUpdate, plainInHistory } from "./errors.js";
 import { pause } from "./nodes.js";
 import { checkOptions, namespaceTarget } from "./options.js";
 import { findKey, produce } from "./produce.js";
@@ -62,7 +62,7 @@ export async function appendDecided(nodes, namespace, read, decide, { key, signa
  * @param {import("../index.js").UpdateOptions} options
  */
 export async function update(nodes, namespace, decide, options) {
-  checkOptions(options, "key fromNumber onGone signal");
+  checkOptions(options, "key fromNumber onGone skipPlain signal");
   const { signal } = options;
   const target = namespaceTarget(namespace);
   /** @type {WeirEvent[]} */
@@ -77,8 +77,9 @@ export async function update(nodes, namespace, decide, options) {
   /** @param {number} reported */
   const read = async (reported) => {
     const from = { fromNumber: version + 1, linearizable: true, onGone, signal };
+    let hasPlain = false;
     try {
-      for await (const item of new Reader(nodes, target, from)) {
+      for await (const item of new Reader(nodes, target, from, () => (hasPlain = true))) {
         events.push(item);
         version = Math.max(version, item.number ?? 0);
       }
@@ -87,6 +88,9 @@ export async function update(nodes, namespace, decide, options) {
       throw error instanceof Gone && !onGone
         ? goneInUpdate(namespace, error, options.fromNumber ?? 1)
         : error;
+    }
+    if (hasPlain && !options.skipPlain) {
+      throw plainInHistory(namespace);
     }
     version = Math.max(version, reported); // a notice may lack the missing numbers
     return { state: [...events], version };

@@ -73,14 +73,14 @@ export class Weir extends Managing {
 
   /** @type {Declared["load"]} */
   async load(namespace, aggregate, options = {}) {
-    checkOptions(options, "signal");
-    return new Loader(this.#nodes, namespace, aggregate, options.signal).read();
+    checkOptions(options, "skipPlain signal");
+    return new Loader(this.#nodes, namespace, aggregate, options).read();
   }
 
   /** @type {Declared["execute"]} */
   async execute(namespace, aggregate, decide, options = {}) {
-    checkOptions(options, "key signal");
-    const loader = new Loader(this.#nodes, namespace, aggregate, options.signal);
+    checkOptions(options, "key skipPlain signal");
+    const loader = new Loader(this.#nodes, namespace, aggregate, options);
     return appendDecided(this.#nodes, namespace, () => loader.read(), decide, options);
   }
 

@@ -25,10 +25,11 @@ from ._errors import (
     VersionConflict,
     WeirError,
     gone_in_aggregate,
+    plain_in_history,
 )
 from ._events import Event, pattern_of, to_json
 from ._producing import store
-from ._reading import AsyncEvents, Newest, read_newest
+from ._reading import HistoryEvents, Newest, read_newest
 from ._transacting import drop_old
 
 State = TypeVar("State")
@@ -124,10 +125,13 @@ def _encode_checked(state: object, snapshots: Snapshots) -> bytes:
 class Loader(Generic[State]):
     """Loads one aggregate. A further `read` folds only the new events."""
 
-    def __init__(self, cluster: Cluster, namespace: str, aggregate: Aggregate[State]) -> None:
+    def __init__(
+        self, cluster: Cluster, namespace: str, aggregate: Aggregate[State], skip_plain: bool
+    ) -> None:
         self._cluster = cluster
         self._namespace = namespace
         self._aggregate = aggregate
+        self._skip_plain = skip_plain
         self._folded: _Folded[State] | None = None
 
     async def read(self, _reported: int = 0) -> tuple[State, int]:
@@ -180,7 +184,7 @@ class Loader(Generic[State]):
         }
         apply, state, last = self._aggregate.apply, start.state, None
         try:
-            async with AsyncEvents(self._cluster, query) as events:
+            async with HistoryEvents(self._cluster, query) as events:
                 if start.id and (not (last := await anext(events, None)) or last.id != start.id):
                     return None
                 async for last in events:
@@ -189,6 +193,8 @@ class Loader(Generic[State]):
             if start.id and not last and (gone.first_number or 0) <= start.number:
                 return None
             raise gone_in_aggregate(self._namespace, gone) from None
+        if events.has_skipped_plain and not self._skip_plain:
+            raise plain_in_history(self._namespace)
         return _Folded(state, last.number or 0, last.id) if last else start
 
 

@@ -218,13 +218,15 @@ class Weir:
         """Iterates over the tokens by name; with `expired`, also over those that have expired."""
         return _generate(token_pages(self._inner._cluster, expired))
 
-    def load(self, namespace: str, aggregate: Aggregate[T]) -> Loaded[T]:
+    def load(
+        self, namespace: str, aggregate: Aggregate[T], *, skip_plain: bool = False
+    ) -> Loaded[T]:
         """Returns the current state of the namespace's numbered events, and their version.
 
-        It raises Gone if events are missing that no snapshot covers. It stores a snapshot if one
-        is due.
+        It raises Gone if events are missing that no snapshot covers, and Conflict at plain events
+        unless you pass `skip_plain`. It stores a snapshot if one is due.
         """
-        return run(self._inner.load(namespace, aggregate))
+        return run(self._inner.load(namespace, aggregate, skip_plain=skip_plain))
 
     def execute(
         self,
@@ -233,12 +235,14 @@ class Weir:
         decide: Callable[[T], Iterable[object]],
         *,
         key: str | None = None,
+        skip_plain: bool = False,
     ) -> Produced | None:
         """Loads the aggregate, and appends the events that `decide` returns for its state.
 
-        `decide` must not change the state. Conflicts, `key` and the result are as for `update`.
+        `decide` must not change the state. Conflicts, options and the result are as for `update`.
         """
-        return run(self._inner.execute(namespace, aggregate, decide, key=key))
+        inner = self._inner
+        return run(inner.execute(namespace, aggregate, decide, key=key, skip_plain=skip_plain))
 
     def process(
         self,

@@ -330,24 +330,28 @@ class AsyncWeir(Managing):
         from_number: int = 1,
         key: str | None = None,
         on_gone: OnGone | None = None,
+        skip_plain: bool = False,
     ) -> Produced | None:
         """Appends the events that `decide` returns for the namespace's numbered events.
 
         If another client appends first, `decide` is called again, with those events too.
         Returns None if `decide` returns no events. If one of the numbers was removed, it raises
         Gone, unless `on_gone` takes the notice: then `decide` gets the remaining events.
+        Plain events in the namespace raise Conflict, unless you pass `skip_plain`.
         If events were stored with `key` before, it returns their result, whatever `decide` says.
         """
-        history = History(self._cluster, namespace, from_number, on_gone)
+        history = History(self._cluster, namespace, from_number, on_gone, skip_plain)
         return await append_decided(self._cluster, namespace, history.read, decide, key)
 
-    async def load(self, namespace: str, aggregate: Aggregate[T]) -> Loaded[T]:
+    async def load(
+        self, namespace: str, aggregate: Aggregate[T], *, skip_plain: bool = False
+    ) -> Loaded[T]:
         """Returns the current state of the namespace's numbered events, and their version.
 
-        It raises Gone if events are missing that no snapshot covers. It stores a snapshot if one
-        is due.
+        It raises Gone if events are missing that no snapshot covers, and Conflict at plain events
+        unless you pass `skip_plain`. It stores a snapshot if one is due.
         """
-        return Loaded(*await Loader(self._cluster, namespace, aggregate).read())
+        return Loaded(*await Loader(self._cluster, namespace, aggregate, skip_plain).read())
 
     async def execute(
         self,
@@ -356,12 +360,13 @@ class AsyncWeir(Managing):
         decide: Callable[[T], Iterable[object]],
         *,
         key: str | None = None,
+        skip_plain: bool = False,
     ) -> Produced | None:
         """Loads the aggregate, and appends the events that `decide` returns for its state.
 
-        `decide` must not change the state. Conflicts, `key` and the result are as for `update`.
+        `decide` must not change the state. Conflicts, options and the result are as for `update`.
         """
-        loader = Loader(self._cluster, namespace, aggregate)
+        loader = Loader(self._cluster, namespace, aggregate, skip_plain)
         return await append_decided(self._cluster, namespace, loader.read, decide, key)
 
     async def process(

@@ -69,7 +69,7 @@ class Cluster:
     def warn_of_plain(self, namespace: str) -> None:
         self.warn_once(
             f"plain events were stored in {namespace}, which has numbered events",
-            "load, execute and update skip them. Pass an expect, such as 'any'",
+            "load, execute and update fail there. Pass an expect, such as 'any'",
         )
 
     def warn_of_cancelled(self, namespace: str, timer: str | None) -> None:

@@ -139,6 +139,13 @@ def _gone(problem: dict[str, Any]) -> Gone:
     return gone
 
 
+def plain_in_history(namespace: str) -> Conflict:
+    return Conflict(
+        f"{namespace} has plain events, which the state would lack: produce them again with an "
+        "expect and remove them with `weir rm ID`, or pass skip_plain=True"
+    )
+
+
 def gone_in_update(namespace: str, cause: Gone, has_history: bool) -> Gone:
     """Rewrites the node's advice, which names the parameters of HTTP, for `update`."""
     first, number = cause.first_number, cause.first_remaining_number

@@ -163,15 +163,18 @@ class AsyncEvents:
         if self._on_gone:
             self._on_gone(removal)
 
+    def _note_plain(self) -> None:
+        names = self._query["namespace"]
+        self._cluster.warn_once(
+            f"plain events in {names[0] if isinstance(names, list) else names} were skipped",
+            "they were stored without an expect, so they have no numbers",
+        )
+
     def _note(self, mark: dict[str, Any]) -> None:
         if mark["mark"] == "gone":
             self._tell(removal_of(mark))
         if mark.get("mixed"):
-            names = self._query["namespace"]
-            self._cluster.warn_once(
-                f"plain events in {names[0] if isinstance(names, list) else names} were skipped",
-                "they were stored without an expect, so they have no numbers",
-            )
+            self._note_plain()
         cursor = mark.get("cursor", self.cursor)
         self._has_advanced |= cursor != self.cursor
         if not self._keeps_cursor:
@@ -252,3 +255,12 @@ class AsyncEvents:
             # One call for all lines is several times faster than a call for each.
             self._lines = parse_json(b"[%b]" % text.replace(b"\n", b","))[::-1]
         self._partial.append(rest)
+
+
+class HistoryEvents(AsyncEvents):
+    """A read by number whose caller decides what skipped plain events mean."""
+
+    has_skipped_plain = False
+
+    def _note_plain(self) -> None:
+        self.has_skipped_plain = True

@@ -6,10 +6,10 @@ from collections.abc import Awaitable, Callable, Iterable, Sequence
 from typing import TypeVar
 
 from ._cluster import Cluster
-from ._errors import Gone, Unavailable, VersionConflict, gone_in_update
+from ._errors import Gone, Unavailable, VersionConflict, gone_in_update, plain_in_history
 from ._events import Event, Produced, Removal, encode_batch, pattern_of
 from ._producing import find_key, store
-from ._reading import AsyncEvents, OnGone
+from ._reading import HistoryEvents, OnGone
 
 State = TypeVar("State")
 
@@ -62,11 +62,17 @@ class History:
     """The numbered events of a namespace from `from_number` on, for `update`."""
 
     def __init__(
-        self, cluster: Cluster, namespace: str, from_number: int, on_gone: OnGone | None
+        self,
+        cluster: Cluster,
+        namespace: str,
+        from_number: int,
+        on_gone: OnGone | None,
+        skip_plain: bool,
     ) -> None:
         self._cluster = cluster
         self._namespace = namespace
         self._on_gone = on_gone
+        self._skip_plain = skip_plain
         self._events: list[Event] = []
         self._version = from_number - 1
 
@@ -78,8 +84,9 @@ class History:
             "linearizable": True,
         }
         on_gone = self._note if self._on_gone else None
+        events = HistoryEvents(self._cluster, query, on_gone=on_gone)
         try:
-            async for event in AsyncEvents(self._cluster, query, on_gone=on_gone):
+            async for event in events:
                 self._events.append(event)
                 self._version = max(self._version, event.number or 0)
         except Gone as gone:
@@ -87,6 +94,8 @@ class History:
                 raise
             has_history = bool(self._events) or (gone.first_number or 0) > self._version + 1
             raise gone_in_update(self._namespace, gone, has_history) from None
+        if events.has_skipped_plain and not self._skip_plain:
+            raise plain_in_history(self._namespace)
         self._version = max(self._version, reported)  # a notice may lack the missing numbers
         return tuple(self._events), self._version
 

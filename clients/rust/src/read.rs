@@ -79,6 +79,7 @@ impl Client {
             limit: None,
             on_gone: None,
             continues_after_restore: false,
+            warns_of_plain: true,
         }
     }
 }
@@ -97,6 +98,7 @@ pub struct Read {
     pub(crate) limit: Option<u64>,
     pub(crate) on_gone: Option<OnGone>,
     pub(crate) continues_after_restore: bool,
+    pub(crate) warns_of_plain: bool,
 }
 
 impl Read {

@@ -54,6 +54,10 @@ impl Events {
         self.progress.is_caught_up
     }
 
+    pub(crate) fn has_skipped_plain(&self) -> bool {
+        self.progress.has_skipped_plain
+    }
+
     pub(crate) async fn open(mut read: Read) -> Result<Self> {
         if let Some(start) = &read.start {
             start.apply(&mut read.request)?;
@@ -171,6 +175,8 @@ struct Mark {
     mark: String,
     cursor: Option<String>,
     remark: Option<String>,
+    #[serde(default)]
+    mixed: bool,
     reach: Option<u32>,
 }
 
@@ -187,6 +193,7 @@ struct Progress {
     has_advanced: bool,
     is_caught_up: bool,
     has_ended: bool,
+    has_skipped_plain: bool,
 }
 
 impl Progress {
@@ -204,6 +211,7 @@ impl Progress {
             has_advanced: false,
             is_caught_up: false,
             has_ended: false,
+            has_skipped_plain: false,
         }
     }
 
@@ -300,7 +308,10 @@ impl Progress {
             }
             _ => {}
         }
-        self.read.client.warn_once(mark.remark);
+        self.has_skipped_plain |= mark.mixed;
+        if !mark.mixed || self.read.warns_of_plain {
+            self.read.client.warn_once(mark.remark);
+        }
         if mark.cursor.is_some() && mark.cursor != self.read.cursor && !self.keeps_cursor {
             self.read.cursor = mark.cursor;
             self.has_advanced = true;

@@ -20,7 +20,8 @@ impl Client {
     /// Appends events that depend on a namespace's numbered events. See [`Update::decide`].
     pub fn update(&self, namespace: impl Into<String>) -> Update {
         let (client, namespace) = (self.clone(), namespace.into());
-        Update { client, namespace, key: None, on_gone: None, history: Vec::new(), version: 0 }
+        let (key, on_gone, history) = Default::default();
+        Update { client, namespace, key, on_gone, skips_plain: false, history, version: 0 }
     }
 }
 
@@ -32,6 +33,7 @@ pub struct Update {
     namespace: String,
     key: Option<String>,
     on_gone: Option<OnGone>,
+    skips_plain: bool,
     history: Vec<Event>,
     version: u64,
 }
@@ -52,6 +54,12 @@ impl Update {
     /// Decides on the remaining events if some were removed, instead of failing.
     pub fn on_gone(mut self, notify: impl FnMut(Removal) + Send + 'static) -> Self {
         self.on_gone = Some(OnGone(Box::new(notify)));
+        self
+    }
+
+    /// Leaves out the namespace's plain events, instead of failing with [`ErrorKind::Conflict`].
+    pub fn skip_plain(mut self) -> Self {
+        self.skips_plain = true;
         self
     }
 
@@ -102,6 +110,7 @@ impl Update {
     async fn catch_up(&mut self) -> Result<()> {
         let (notify, notices) = mpsc::channel();
         let mut read = self.client.read([pattern_of(&self.namespace)]);
+        read.warns_of_plain = false;
         if self.on_gone.is_some() {
             read = read.on_gone(move |removal| drop(notify.send(removal)));
         }
@@ -109,6 +118,14 @@ impl Update {
         while let Some(message) = events.try_next().await? {
             self.version = self.version.max(message.number.unwrap_or(0));
             self.history.push(message.event);
+        }
+        if events.has_skipped_plain() && !self.skips_plain {
+            let detail = format!(
+                "{} has plain events, which the state would lack: produce them again with an \
+                 expectation and remove them with `weir rm ID`, or add .skip_plain()",
+                self.namespace
+            );
+            return Err(Error::new(ErrorKind::Conflict, detail));
         }
         if let Some(OnGone(on_gone)) = &mut self.on_gone {
             for removal in notices.try_iter() {

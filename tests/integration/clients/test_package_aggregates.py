@@ -91,6 +91,20 @@ def a_named_aggregate_has_its_own_snapshots_in_both_packages(folder):
 
 
 @scenario
+def a_plain_event_fails_each_load_and_no_snapshot_hides_it(folder, package):
+    node = Server(folder)
+    client = Client(package, node)
+    deposit(client, 3)
+    load(client)
+    node.produce(NAME, "-30")
+    deposit(client, 3)
+    for do, more in ("load", {}), ("execute", {"amount": 50}):
+        client.fails("Conflict", do, namespace=NAME, snapshots=SNAPSHOTS, **more)
+    expect_equal(snapshots_of(node), [3], "snapshots")
+    expect_equal(client.ask("load", namespace=NAME, skip_plain=True), [60, 6, 6])
+
+
+@scenario
 def two_revisions_use_their_own_snapshots(folder, package):
     client = Client(package, Server(folder))
     deposit(client, 4)

@@ -18,6 +18,7 @@ from harness.package_client import (
     PACKAGES,
     Client,
     numbers,
+    remove,
     scenario,
     shown,
     subscribe,
@@ -89,6 +90,23 @@ def a_reply_has_the_correlation_that_the_node_gave(folder: str, package: str) ->
     replies = node.events("-n", "/a/reply")
     found = [(reply["parent"], reply["attributes"]["correlation"]) for reply in replies]
     expect_equal(found, list(zip([job["id"] for job in node.events("-n", "/a")], wanted)))
+
+
+@scenario
+def an_update_fails_at_a_plain_event_unless_it_may_skip_it(folder: str, package: str) -> None:
+    node = Server(folder)
+    client = Client(package, node)
+    node.produce("/a", "100", options=("--expect", "none"))
+    [plain] = node.produce("/a", "-100", options=("--key", "k"))
+    refusal = client.fails("Conflict", "withdraw", namespace="/a", amount=90)
+    expect("weir rm ID" in refusal["detail"], "the error has no remedy", refusal)
+    expect_equal(texts(node, "/a"), ["100", "-100"], "events")
+    asked = {"namespace": "/a", "amount": 5, "key": "w"}
+    expect_equal(client.ask("withdraw", **asked, skip_plain=True), {"number": 2, "repeated": False})
+    expect_equal(client.ask("withdraw", **asked), {"number": 2, "repeated": True}, "a repeat")
+    remove(node, plain)
+    expect_equal(client.ask("withdraw", namespace="/a", amount=5)["number"], 3, "the number")
+    expect("plain" not in client.process.stderr.text(), "a needless warning")
 
 
 def mistake_in(package: str) -> str:

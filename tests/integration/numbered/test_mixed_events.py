@@ -134,8 +134,8 @@ def warns_once_for_a_namespace(folder, package):
     client.ask("transact", parts=parts)
     for _ in range(2):
         client.ask("produce", namespace="/a", data="1")
-        expect_equal(client.ask("load", namespace="/b")[0], 100, "the balance")
-    client.ask("withdraw", namespace="/a", amount=1)
+        for name in ("/a", "/b"):
+            client.send("consume", patterns=[name], from_number=1).items()
     client.process.popen.stdin.close()
     client.process.wait()
     for name in ("/a", "/b"):

@@ -8,7 +8,7 @@ defmodule Weir.Reader do
   @parameters ~w(follow from last from_number latest before until parent
                  order wait_for linearizable)a
   @options ~w(from_id since limit attributes any_attributes)a ++
-             [marks: false, on_gone: :fail, on_restore: :fail]
+             [marks: false, on_gone: :fail, on_restore: :fail, on_plain: :warn]
   @marks %{"caught-up" => :caught_up, "heartbeat" => :heartbeat, "end" => :end}
   @filters [:latest, :attributes, :any_attributes, :parent]
   @starts [:from, :since, :last]
@@ -151,7 +151,7 @@ defmodule Weir.Reader do
     do: reader |> advance(mark) |> emit_removal(Codec.removal(mark))
 
   defp take(reader, %{"mark" => kind} = mark) do
-    if mark["mixed"], do: warn(reader, "has skipped plain events, which have no numbers")
+    if mark["mixed"], do: note_plain(reader, reader.opts.on_plain)
 
     %{reader | done?: kind == "end"}
     |> advance(mark)
@@ -165,6 +165,13 @@ defmodule Weir.Reader do
     reader = %{reader | left: reader.left && reader.left - 1, next_number: next_number}
     {[event], advance(%{reader | behind?: false, advanced?: true}, fields)}
   end
+
+  # Only `Weir.Update` sets `:on_plain`.
+  defp note_plain(reader, :warn),
+    do: warn(reader, "has skipped plain events, which have no numbers")
+
+  defp note_plain(_reader, :skip), do: :ok
+  defp note_plain(_reader, %Error{} = error), do: raise(error)
 
   defp leave_if_cut_off(reader, %{"mark" => "heartbeat"} = mark) do
     case Search.change_node(reader.search, reader.attempts.config, mark["reach"], nil) do

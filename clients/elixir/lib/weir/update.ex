@@ -11,7 +11,7 @@ defmodule Weir.Update do
   @spec run(Config.t(), binary(), Weir.decide(), keyword()) ::
           {:ok, Produced.t() | nil} | {:error, term()}
   def run(config, namespace, decide, opts) do
-    opts = Keyword.validate!(opts, [:key, from_number: 1, on_gone: :fail])
+    opts = Keyword.validate!(opts, [:key, from_number: 1, on_gone: :fail, skip_plain: false])
     update = %__MODULE__{config: config, namespace: namespace, decide: decide, opts: opts}
     attempt(%{update | version: opts[:from_number] - 1}, 0)
   end
@@ -34,11 +34,20 @@ defmodule Weir.Update do
 
   defp read(update, reported) do
     opts = [from_number: update.version + 1, linearizable: true, on_gone: update.opts[:on_gone]]
+    opts = [on_plain: on_plain(update)] ++ opts
 
     with {:ok, items} <- Reader.read(update.config.name, Codec.pattern_of(update.namespace), opts) do
       version = Enum.max([update.version, reported | Enum.map(items, &last_number/1)])
       {:ok, %{update | history: update.history ++ items, version: version}}
     end
+  end
+
+  defp on_plain(update) do
+    message =
+      "#{inspect(update.namespace)} has plain events, which the state would lack: produce them " <>
+        "again with :expect and remove them with `weir rm ID`, or pass skip_plain: true"
+
+    if update.opts[:skip_plain], do: :skip, else: %Error{reason: :conflict, message: message}
   end
 
   defp last_number(%Event{number: number}), do: number

@@ -186,7 +186,7 @@ defmodule Weir.Writer do
   def warn_if_mixed(config, answer, place) do
     if answer["mixed"] do
       text = "plain events were stored in #{place}, which has numbered events. "
-      Cluster.warn_once(config.name, text <> "Weir.update/4 skips them: pass expect: :any")
+      Cluster.warn_once(config.name, text <> "Weir.update/4 fails there: pass expect: :any")
     end
   end
 

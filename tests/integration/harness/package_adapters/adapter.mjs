@@ -189,17 +189,18 @@ const commands = {
     return { number };
   },
 
-  async withdraw({ namespace, amount, raises, key }) {
+  async withdraw({ namespace, amount, raises, key, skip_plain: skipPlain }) {
     const decide = (events) =>
       withdrawal(events.reduce((sum, item) => sum + item.json(), 0), amount, raises);
-    return outcome(await weir.update(namespace, decide, { key }));
+    return outcome(await weir.update(namespace, decide, { key, skipPlain }));
   },
 
   transact: ({ parts, key }) => weir.transact(parts.map(partOf), { key }),
 
-  async load({ namespace, snapshots, name }) {
+  async load({ namespace, snapshots, name, skip_plain: skipPlain }) {
     const applied = [];
-    const { state, version } = await weir.load(namespace, account(snapshots, applied, name));
+    const { state, version } =
+      await weir.load(namespace, account(snapshots, applied, name), { skipPlain });
     return [state, version, applied.length];
   },
 

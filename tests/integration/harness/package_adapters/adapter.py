@@ -197,11 +197,11 @@ def outcome(produced):
     return produced and {"number": produced.number, "repeated": produced.repeated}
 
 
-async def withdraw(client, namespace, amount, raises=False, key=None):
+async def withdraw(client, namespace, amount, raises=False, **options):
     def decide(events):
         return withdrawal(sum(event.json() for event in events), amount, raises)
 
-    return outcome(await result(client.update(namespace, decide, key=key)))
+    return outcome(await result(client.update(namespace, decide, **options)))
 
 
 def part_of(namespace, events=None, expect=None, delay=None, at=None, cancel=None, **bound):
@@ -229,9 +229,9 @@ def account(snapshots=None, applied=None, name=""):
     return weir.Aggregate(int, apply, snapshots and weir.Snapshots(**snapshots), name)
 
 
-async def load(client, namespace, snapshots=None, name=""):
+async def load(client, namespace, snapshots=None, name="", **options):
     applied = []
-    loaded = await result(client.load(namespace, account(snapshots, applied, name)))
+    loaded = await result(client.load(namespace, account(snapshots, applied, name), **options))
     return [loaded.state, loaded.version, len(applied)]
 
 

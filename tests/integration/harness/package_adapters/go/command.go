@@ -42,6 +42,7 @@ type command struct {
 
 	AnyAttributes attributes `json:"any_attributes"`
 	FromID        string     `json:"from_id"`
+	SkipPlain     bool       `json:"skip_plain"`
 	PerMinute     int        `json:"per_minute"`
 	StopAfter     int        `json:"stop_after"`
 	CancelAfter   *seconds   `json:"cancel_after"`
@@ -93,7 +94,7 @@ func (c command) run(ctx context.Context) (any, error) {
 		p, err := c.client.Update(ctx, weir.UpdateConfig{Namespace: c.Namespace}, increment)
 		return object{"number": p.Number}, err
 	case "withdraw":
-		config := weir.UpdateConfig{Namespace: c.Namespace, Key: c.Key}
+		config := weir.UpdateConfig{Namespace: c.Namespace, Key: c.Key, SkipPlain: c.SkipPlain}
 		p, err := c.client.Update(ctx, config, c.withdraw)
 		return orNull(object{"number": p.Number, "repeated": p.Repeated}, p.Count > 0), err
 	case "transact":

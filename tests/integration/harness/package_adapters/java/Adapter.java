@@ -306,6 +306,7 @@ final class Adapter {
 
   private JsonNode withdraw() {
     var options = set(UpdateOptions.defaults(), "key", (o, value) -> o.key(value.asText()));
+    options = flag("skip_plain") ? options.skipPlain() : options;
     return client.update(namespace, options, this::withdrawal).map(Adapter::outcome).orElse(null);
   }
 

@@ -248,6 +248,7 @@ async fn update(client: &Client, command: &Value) -> Outcome {
         }
     };
     let update = client.update(text(&command["namespace"]));
+    let update = if command["skip_plain"] == true { update.skip_plain() } else { update };
     let produced = update.with(command["key"].as_str(), weir::Update::key).decide(decide).await?;
     Ok(produced.map(|first| json!({"number": first.number, "repeated": first.repeated})).into())
 }

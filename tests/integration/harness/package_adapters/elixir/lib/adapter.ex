@@ -153,7 +153,7 @@ defmodule Adapter do
     end
 
     with {:ok, %{} = produced} <-
-           Weir.update(@client, args.namespace, decide, opts(args, [:key])),
+           Weir.update(@client, args.namespace, decide, opts(args, [:key, :skip_plain])),
          do: {:ok, Map.take(produced, [:number, :repeated])}
   end
 

@@ -28,6 +28,9 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
   /** A number tells a node exactly what was read, so it is a better start than a cursor. */
   private final boolean resumesByNumber;
 
+  /** Replaces the warning that plain events were skipped. */
+  Runnable onPlain;
+
   private Parameters query;
   private Exchange exchange;
   private Lines lines;
@@ -204,7 +207,9 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
     if (line.mark.equals("gone")) {
       report(Removal.of(line.rest));
     }
-    if (line.get("mixed").asBoolean()) {
+    if (line.get("mixed").asBoolean() && onPlain != null) {
+      onPlain.run();
+    } else if (line.get("mixed").asBoolean()) {
       cluster.warnOnce(
           "plain events in "
               + query.values().get("namespace")

@@ -196,7 +196,7 @@ final class Producer {
   static void logRemark(Cluster cluster, String subject, JsonNode answer) {
     if (answer.path("mixed").asBoolean()) {
       cluster.warnOnce(
-          subject + ": update skips plain events in a numbered namespace; use Expect.ANY");
+          subject + ": plain events in a numbered namespace make update fail; use Expect.ANY");
     } else if (answer.has("remark")) {
       Cluster.LOG.log(INFO, subject + ": " + answer.get("remark").asText());
     }

@@ -17,6 +17,7 @@ final class Update {
   private final UpdateOptions options;
   private final List<Event> history = new ArrayList<>();
   private long version;
+  private boolean hasPlain;
 
   Update(Cluster cluster, String namespace, UpdateOptions options) {
     this.cluster = cluster;
@@ -69,10 +70,18 @@ final class Update {
             .linearizable();
     try (var reader =
         new EventReader(cluster, options.onGone == null ? read : read.onGone(this::skip))) {
+      reader.onPlain = () -> hasPlain = true;
       for (Event event : reader) {
         history.add(event);
         version = Math.max(version, event.number().orElse(0));
       }
+    }
+    if (hasPlain && !options.skipsPlain) {
+      String detail =
+          namespace
+              + " has plain events, which the state would lack: produce them again with an Expect"
+              + " and remove them with `weir rm ID`, or use UpdateOptions.skipPlain";
+      throw new ConflictException(Json.object().put("detail", detail));
     }
   }
 
