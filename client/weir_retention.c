@@ -50,6 +50,7 @@ static int fill_remove(struct asked *asked, const struct weir_removal *given, st
         (struct event_id){.counter = removal.before_id.counter, .actor = removal.before_id.actor};
     request->before_time_ms = removal.before_time_ms;
     request->clock_ms = removal.clock_ms;
+    request->is_tree = removal.is_tree;
     request->is_now = removal.is_now;
     request->is_dry_run = removal.is_dry_run;
     asked->is_once = !removal.is_dry_run;

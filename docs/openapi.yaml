@@ -454,6 +454,12 @@ paths:
             Only events before this id or time. A text that could be both is refused, as is an id of
             an unknown actor. A time like 1h is refused at a node whose clock is ahead.
           schema: {type: string, examples: [10m]}
+        - name: tree
+          in: query
+          description: >-
+            Also all namespaces below this one, with their timers. It cannot be combined with
+            before.
+          schema: {type: boolean}
       responses: &remove_responses
         "200":
           description: The events are removed.
@@ -1972,6 +1978,7 @@ components:
         timers: {type: integer, format: int64, description: The waiting timers that go too.}
         dry_run: {type: boolean}
         now: {type: boolean}
+        tree: {type: boolean}
         namespace: {type: [string, "null"]}
         id: {type: [string, "null"], description: The removed event.}
         before_id: {type: [string, "null"]}

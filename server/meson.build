@@ -232,6 +232,7 @@ node_sources = files(
   'retention/policy_requests.c',
   'retention/remove.c',
   'retention/remove_timers.c',
+  'retention/remove_tree.c',
   'retention/repeated_seals.c',
   'retention/erase.c',
   'retention/retention.c',

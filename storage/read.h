@@ -141,6 +141,7 @@ struct read_namespaces {
     bool lists_keys;     // sets NAMESPACE_HAS_ENTRY; needs the view's `began_serial`
     bool counts_keys;    // see request_namespaces; needs `tells_versions`
     bool tells_versions; // fills `versions`
+    bool lists_removed;  // also the names without events, as long as the index has them
 
     // Results.
     struct buffer rows;     // namespace_row entries (namespace_row.h), back to back

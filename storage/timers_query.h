@@ -27,6 +27,7 @@ struct timers_query {
     uint32_t rows_max;
     size_t bytes_max;      // about; the first row may be larger
     bool passes_cancelled; // also after `rows_max` is reached, up to `until_ms`
+    bool lists_cancelled;  // PAGE: also the cancelled timers whose SETs the log still has
 
     // Results.
     struct buffer rows;          // timer_row_next

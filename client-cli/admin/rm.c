@@ -1,6 +1,6 @@
-// Removes one event, or events of one namespace. A dry run gives the numbers for the question, and
-// the removal is a second request, which also takes the events that have arrived in between. With
-// --wait it removes nothing, and waits for the erasure of an earlier removal.
+// Removes one event, or events of a namespace or tree. A dry run gives the numbers for the
+// question, and the removal is a second request, which also takes the events that have arrived in
+// between. With --wait it removes nothing, and waits for the erasure of an earlier removal.
 
 #include <stdio.h>
 #include <string.h>
@@ -41,9 +41,19 @@ static void set_name(void *input, const char *text, struct option_parser *parser
     struct options *options = input;
     struct weir_reason reason;
     if (weir_name_check(text, &reason) != 0) {
-        option_refuse(parser, "--namespace: %s", reason.text);
+        option_refuse(parser, "%s: %s", parser->label, reason.text);
+    }
+    if (options->removal.name) {
+        option_refuse(parser, "use either --namespace or --tree");
     }
     options->removal.name = text;
+}
+
+static void set_root(void *input, const char *text, struct option_parser *parser)
+{
+    struct options *options = input;
+    set_name(input, text, parser);
+    options->removal.is_tree = true;
 }
 
 static void set_bound(void *input, const char *text, struct option_parser *parser)
@@ -80,19 +90,24 @@ static void check_together(void *input, struct option_parser *parser)
     if (!id_is_none(options->awaited)) {
         if (has_id || options->removal.name || options->has_bound || options->removal.is_dry_run) {
             option_refuse(parser, "--wait removes nothing, so it cannot be combined with an id, "
-                                  "--namespace, --before or --dry-run; did you mean --now?");
+                                  "--namespace, --tree, --before or --dry-run; did you mean "
+                                  "--now?");
         }
         return;
     }
     if (options->wait_timeout_ms != 0) {
         option_refuse(parser, "--wait-timeout needs --wait");
     }
+    if (options->removal.is_tree && (has_id || options->has_bound)) {
+        option_refuse(parser, "--tree takes all events, so leave out the id or --before. For "
+                              "older events only, use `weir retention set'");
+    }
     if (has_id && options->removal.name) {
         option_refuse(parser,
                       "an id cannot be combined with --namespace; did you mean --before ID?");
     }
     if (!has_id && !options->removal.name) {
-        option_refuse(parser, "missing id, or --namespace NAME");
+        option_refuse(parser, "missing id, or --namespace NAME, or --tree NAME");
     }
     if (has_id && options->has_bound) {
         option_refuse(parser, "--before needs --namespace");
@@ -110,6 +125,9 @@ static const struct option_row rows[] = {
      "Remove the events of exactly this namespace; it is not a pattern. Without --before, its "
      "timers go too",
      .set = set_name, .is_once = true, .complete = COMPLETE_NAMESPACE, .is_usual = true},
+    {"tree", 0, "NAME", NULL,
+     "Remove this namespace and all below it. Their timers go too; it is not a pattern",
+     .set = set_root, .is_once = true, .complete = COMPLETE_NAMESPACE, .is_usual = true},
     {"before", 0, "ID|TIME", NULL,
      "With --namespace: only older events. Give an ID, or a time such as 30d (ago) or 2026-11-21",
      .set = set_bound, .is_once = true, .is_usual = true},
@@ -135,16 +153,15 @@ static const struct syntax rm_syntax = {
     .uses = {{&report_option_set, offsetof(struct options, format)}},
     .operand = set_id,
     .surplus = ": rm takes one id",
-    .usage = "ID\n--namespace NAME [--before ID|TIME]\n--wait REMOVAL",
-    .description =
-        "Remove an event, or the events of a namespace, from all nodes. This cannot be undone.",
+    .usage = "ID\n--namespace NAME [--before ID|TIME]\n--tree NAME\n--wait REMOVAL",
+    .description = "Remove an event, a namespace or a tree from all nodes. This cannot be undone.",
     .notes = "The events vanish at once, and their bytes leave the files within an hour. Backups "
              "and exports keep them. Exit status 9: the events are removed, but a member was not "
              "reached. It removes them when it is back; run the command again then, for events "
              "that only it holds.\n\n"
              "To be sure that the bytes have left all nodes, run --wait at each of "
              "them.\n\n" ADMINISTRATOR_HELP,
-    .examples = {"weir rm 900.1", "weir rm --namespace /users/42 --now",
+    .examples = {"weir rm 900.1", "weir rm --tree /customers/42 --now",
                  "weir -H db2 rm --wait 1043.1",
                  "weir rm --namespace /imports/7 --before 2026-11-21 --yes"},
 };
@@ -164,7 +181,8 @@ static void format_subject(const struct weir_removal *removal, char out[SUBJECT_
         timestamp_format(removal->before_time_ms, time);
         snprintf(out, SUBJECT_SIZE, "of %s before %s", removal->name, time);
     } else {
-        snprintf(out, SUBJECT_SIZE, "of %s", removal->name);
+        snprintf(out, SUBJECT_SIZE, "of %s%s", removal->name,
+                 removal->is_tree ? " and all namespaces below it" : "");
     }
 }
 
@@ -244,6 +262,7 @@ static void end_json(struct json_writer *json, const struct weir_removal *remova
         .before_id = id_from(removal->before_id),
         .before_time_ms = removal->before_time_ms,
         .is_now = removal->is_now,
+        .is_tree = removal->is_tree,
     };
     removal_json_write(json, &request);
     json_write_format(json, ",\"timers\":%llu", (unsigned long long)removed->timers);
@@ -274,17 +293,21 @@ static int report_removal(const struct cli *cli, const struct options *options,
     bool was_empty = result->removed->events + result->removed->timers == 0 && removal->name &&
                      !options->has_bound;
     if (was_empty) {
-        cli_say("this node had no events left in that namespace, which is normal if you repeat a "
+        cli_say("this node had no events left in that %s, which is normal if you repeat a "
                 "removal, or if it had only cancelled timers, which are erased but not counted. "
-                "Otherwise check the name with `weir namespaces' and `weir timers list': "
-                "--namespace is not a pattern, and does not include the namespaces below it");
+                "Otherwise check the name with `weir namespaces' and `weir timers list': %s",
+                removal->is_tree ? "tree" : "namespace",
+                removal->is_tree ? "--tree is not a pattern"
+                                 : "--namespace is not a pattern, and does not include the "
+                                   "namespaces below it, as --tree does");
     }
     if (removal->is_now && !id_is_none(result->removed->id)) {
         char id[WEIR_ID_TEXT_SIZE];
         weir_id_format(result->removed->id, id);
         cli_remark(cli, "%s. For any other node, run there: weir rm --wait %s",
-                   was_empty ? "this node's files hold no events of exactly that name"
-                             : "the bytes have left this node's files",
+                   was_empty && !removal->is_tree
+                       ? "this node's files hold no events of exactly that name"
+                       : "the bytes have left this node's files",
                    id);
     }
     return status == 0 && has_unreached && !removal->is_dry_run ? STATUS_NOT_CURRENT : status;

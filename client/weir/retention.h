@@ -31,6 +31,9 @@ struct weir_removal {
     // If you derive `before_time_ms` from your clock, the reading of that clock. The node then
     // refuses the removal if that is ahead of the members' time.
     uint64_t clock_ms;
+    // With `name`, and without a bound: also every namespace that begins with `name` and a slash.
+    // A node of 1.3.0 answers with WEIR_ERR_UNSUPPORTED.
+    bool is_tree;
 };
 
 // Removes events from all nodes, for good. The result has `removed`; it is WEIR_ERR_NOT_FOUND if no

@@ -33,4 +33,5 @@ void removal_json_write(struct json_writer *to, const struct request_remove *rem
     removal_json_write_id(to, ",\"before_id\":", remove->before_id);
     write_or_null(to, ",\"before_time\":", bytes_of_text(time));
     json_write_format(to, ",\"now\":%s", remove->is_now ? "true" : "false");
+    json_write_format(to, ",\"tree\":%s", remove->is_tree ? "true" : "false");
 }

@@ -28,6 +28,7 @@ void unpack_remove(struct unpack *unpack, struct request_remove *remove)
     }
     remove->before_time_ms = unpack_uint(unpack, UINT64_MAX, "the time to stop before");
     remove->clock_ms = 0;
+    remove->is_tree = false;
     remove->is_now = unpack_bool(unpack, "now");
     remove->is_dry_run = unpack_bool(unpack, "dry run");
 }

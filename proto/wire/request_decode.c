@@ -742,7 +742,8 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
         taken = more < 2 ? more : 2;
     } else if (request->kind == REQUEST_REMOVE && more >= 1) {
         request->remove.clock_ms = unpack_uint(unpack, UINT64_MAX, "the clock");
-        taken = 1;
+        request->remove.is_tree = more >= 2 && unpack_bool(unpack, "tree");
+        taken = more < 2 ? more : 2;
     } else if (request->kind == REQUEST_RETENTION) {
         taken = unpack_retention_tail(unpack, more, &request->retention);
     }

@@ -584,7 +584,7 @@ static void pack_strand(struct pack *pack, const struct request *request, struct
 static void pack_remove(struct pack *pack, const struct request *request, struct buffer *out)
 {
     const struct request_remove *remove = &request->remove;
-    pack_envelope(pack, request, out, remove->clock_ms != 0);
+    pack_envelope(pack, request, out, remove->is_tree ? 2 : remove->clock_ms != 0);
     pack_after(pack, &remove->after);
     pack_id_or_nil(pack, remove->event);
     pack_text(pack, remove->name);
@@ -592,8 +592,11 @@ static void pack_remove(struct pack *pack, const struct request *request, struct
     pack_uint(pack, remove->before_time_ms);
     pack_bool(pack, remove->is_now);
     pack_bool(pack, remove->is_dry_run);
-    if (remove->clock_ms != 0) {
+    if (remove->clock_ms != 0 || remove->is_tree) {
         pack_uint(pack, remove->clock_ms);
+    }
+    if (remove->is_tree) {
+        pack_bool(pack, true);
     }
 }
 

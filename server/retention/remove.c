@@ -14,7 +14,6 @@
 #include "storage/row_lookup.h"
 
 enum {
-    REMOVES_MAX = 256,
     CATCH_UP_MS = 1000,
     TIME_CATCH_UP_MS = 3000, // a removal by time must see the events to judge them
     COUNTED_EVENTS_MAX = 1000000,
@@ -35,6 +34,7 @@ struct removing {
     struct list_node link;
     struct retention *retention;
     struct call *call;
+    struct remove_role role;
     enum remove_stage stage;
     struct retention_read reading;
     struct event_writer writer;
@@ -45,9 +45,7 @@ struct removing {
     uint32_t seals_count;          // that the append repeats before the removal
     struct version_vector judged;  // by their timestamps: the next range begins after these events
     struct version_vector awaited; // by a removal by time: the events that linked members held
-    bool is_partial;               // some of those have not arrived in time
     bool is_counted;               // the count has met all events
-    bool is_repeat;                // it takes the events that timers fired during the first removal
     struct counted_events counted;
     struct row_lookup name_lookup;
     struct spread spread;          // the removal, or a later one that may have replaced it
@@ -57,8 +55,6 @@ struct removing {
     uint64_t ticket;               // of store_request_erasure
     struct timer timer;            // is set while the count or the answer waits for the members
 };
-
-static void begin_removing(struct retention *retention, struct call *call, bool is_repeat);
 
 static void removing_free(struct removing *removing)
 {
@@ -78,9 +74,19 @@ static void removing_free(struct removing *removing)
     free(removing);
 }
 
+static void give_back(struct retention *retention, struct call *call, struct remove_role role)
+{
+    if (role.part_of) {
+        tree_removal_take_part(role.part_of, call);
+    } else {
+        call_answer(retention->service->node, call);
+    }
+}
+
 static void refuse_request(struct removing *removing, enum wire_error error, const char *text)
 {
-    retention_refuse(removing->retention, removing->call, error, text);
+    call_set_error(removing->call, error, text);
+    give_back(removing->retention, removing->call, removing->role);
     removing_free(removing);
 }
 
@@ -98,7 +104,7 @@ static void answer_request(struct removing *removing)
         call->reply.removed.text = bytes_of_text(
             "a member that was not reached may still fire these timers, if it is the leader");
     }
-    call_answer(removing->retention->service->node, call);
+    give_back(removing->retention, call, removing->role);
     removing_free(removing);
 }
 
@@ -127,7 +133,7 @@ static int list_unreached(struct removing *removing)
 
 static void answer_written(struct removing *removing)
 {
-    if (removing->is_partial) {
+    if (removing->role.is_partial) {
         refuse_request(removing, WIRE_TIMEOUT,
                        "only the older events that this node holds are removed: it lags behind a "
                        "member, or its disk is full. Run the command again when it has caught up, "
@@ -176,8 +182,10 @@ static bool has_outrun_timers(struct removing *removing)
         retention_read_step(retention, &removing->reading);
     } else if (next == CHECK_REPEATS) {
         struct call *call = removing->call;
+        struct remove_role role = removing->role;
+        role.is_repeat = role.is_name = true;
         removing_free(removing);
-        begin_removing(retention, call, true);
+        removes_begin(retention, call, role);
     }
     return next == CHECK_PASSED;
 }
@@ -186,6 +194,10 @@ static void check_spreading(struct removing *removing)
 {
     struct retention *retention = removing->retention;
     struct service *service = retention->service;
+    if (removing->role.part_of && !timers_removal_is_wanted(&removing->timers)) {
+        answer_request(removing); // the root of the tree waits for all its parts
+        return;
+    }
     if (retention->parked.searched_serial < removing->serial) {
         if (retention->parked.failed_search > removing->earlier_searches) {
             fail_late(removing, "parked copies of them may remain", "see the server's log");
@@ -196,7 +208,7 @@ static void check_spreading(struct removing *removing)
         !spread_is_complete(&removing->spread, retention->replica)) {
         return;
     }
-    if (!removing->is_repeat && !has_outrun_timers(removing)) {
+    if (!removing->role.is_repeat && !has_outrun_timers(removing)) {
         return;
     }
     if (!removing->call->request.remove.is_now) {
@@ -398,8 +410,9 @@ static void name_looked_up(struct retention_read *reading)
     // Not WIRE_NOT_FOUND, which a program may take for "removed already".
     refuse_request(removing, WIRE_INVALID_ARGUMENT,
                    "nothing was removed: a removal takes one exact name, not a pattern, and no "
-                   "namespace has this name. List the matching namespaces (weir namespaces "
-                   "PATTERN, or GET /namespaces), and remove each of them");
+                   "namespace has this name. Remove a tree by its root (weir rm --tree NAME, or "
+                   "?tree), or list the matching namespaces (weir namespaces PATTERN, or GET "
+                   "/namespaces), and remove each of them");
 }
 
 // A name may contain '*'. But if no event, not even a removed one, has that name, then a
@@ -409,9 +422,9 @@ static bool may_be_pattern(const struct removing *removing)
 {
     const struct removal_count *count = &removing->call->reply.removed.count;
     struct bytes name = buffer_bytes(&removing->name);
-    return memchr(name.data, '*', name.length) && count->events == 0 && !removing->is_partial &&
-           removing->counted.repeated.count == 0 && removing->timers.count == 0 &&
-           !removing->is_repeat;
+    return memchr(name.data, '*', name.length) && count->events == 0 &&
+           !removing->role.is_partial && removing->counted.repeated.count == 0 &&
+           removing->timers.count == 0 && !removing->role.is_name;
 }
 
 // The count has not seen the events after a bound.
@@ -639,7 +652,8 @@ static int set_position(struct removing *removing, struct event_id before)
     return err || !event_id_is_none(before)
                ? err
                : timers_removal_prepare(&removing->timers, removing->retention, &removing->removal,
-                                        &removing->behind_seals);
+                                        &removing->behind_seals,
+                                        removing->call->request.remove.is_tree);
 }
 
 static void look_up(struct removing *removing, void (*done)(struct retention_read *read))
@@ -685,7 +699,7 @@ static void find_time_when_caught_up(struct removing *removing)
         return;
     }
     removing->stage = REMOVE_IN_STORE;
-    removing->is_partial = lags;
+    removing->role.is_partial = lags;
     removing->call->reply.removed.count.is_at_least = lags;
     read_init(read, READ_START);
     read->start = (struct read_start){.kind = START_TIME, .time_ms = request->before_time_ms};
@@ -753,17 +767,18 @@ void removes_turn(struct retention *retention)
     }
 }
 
-static void begin_removing(struct retention *retention, struct call *call, bool is_repeat)
+void removes_begin(struct retention *retention, struct call *call, struct remove_role role)
 {
     struct removing *removing = malloc(sizeof *removing);
     if (!removing) {
-        retention_refuse(retention, call, WIRE_BUSY, TEXT_NO_MEMORY);
+        call_set_error(call, WIRE_BUSY, TEXT_NO_MEMORY);
+        give_back(retention, call, role);
         return;
     }
     *removing = (struct removing){
         .retention = retention,
         .call = call,
-        .is_repeat = is_repeat,
+        .role = role,
         .writer.done = removal_written,
         .removal.is_erasure = true,
         .behind_seals = {.is_erasure = true, .is_behind_seals = true},
@@ -773,26 +788,4 @@ static void begin_removing(struct retention *retention, struct call *call, bool 
     list_append(&retention->removes, &removing->link);
     retention->removes_count++;
     find_events(removing);
-}
-
-void removes_take_request(struct retention *retention, struct call *call)
-{
-    struct reason why_not;
-    enum wire_error error = retention_check_remove_request(&call->request.remove, &why_not);
-    if (!error) {
-        error = retention_check_removal(retention, &why_not);
-    }
-    if (!error) {
-        error = retention_check_bound(retention, call->request.remove.before_id, &why_not);
-    }
-    if (error) {
-        retention_refuse(retention, call, error, why_not.text);
-        return;
-    }
-    if (retention->removes_count == REMOVES_MAX) {
-        retention_refuse(retention, call, WIRE_BUSY,
-                         "too many removals are under way at this node: try again");
-        return;
-    }
-    begin_removing(retention, call, false);
 }

@@ -31,7 +31,8 @@ static int copy_series(struct position *to, const struct position *from)
 }
 
 int timers_removal_prepare(struct timers_removal *timers, const struct retention *retention,
-                           const struct removal *events, const struct removal *behind_seals)
+                           const struct removal *events, const struct removal *behind_seals,
+                           bool is_root)
 {
     const struct service *service = retention->service;
     const struct bytes target = events->names.text;
@@ -39,12 +40,13 @@ int timers_removal_prepare(struct timers_removal *timers, const struct retention
         return 0;
     }
     if (copy_series(&timers->removal.position, &events->position) ||
+        (is_root && position_cover(&timers->removal.position, &events->position.vector)) ||
         copy_series(&timers->behind_seals.position, &behind_seals->position)) {
         return ERR_MEMORY;
     }
     bool may_lack_timers = !version_vector_includes(store_port_vector(service->port),
                                                     &timers->removal.position.vector);
-    if (!may_lack_timers && !store_has_timers(service->node->store)) {
+    if (!is_root && !may_lack_timers && !store_has_timers(service->node->store)) {
         return 0;
     }
     if (buffer_append(&timers->name, bytes_of_text(TIMER_PREFIX)) ||

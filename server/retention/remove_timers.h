@@ -43,9 +43,12 @@ static inline bool timers_removal_is_wanted(const struct timers_removal *timers)
 
 // Takes the removals of all events of a namespace, before their positions are narrowed. It stays
 // unwanted if these positions can have no timer. ERR_MEMORY.
+//
+// At the root of a tree it is always wanted, and has the whole position. That takes nothing more,
+// but makes an erasure wait for the events of all namespaces of the tree, also at other nodes.
 int timers_removal_prepare(struct timers_removal *timers, const struct retention *retention,
-                           const struct removal *events,
-                           const struct removal *behind_seals) MUST_CHECK;
+                           const struct removal *events, const struct removal *behind_seals,
+                           bool is_root) MUST_CHECK;
 
 // Makes `read` one that lists the waiting timers. ERR_MEMORY.
 int timers_removal_begin_count(struct timers_removal *timers, const struct retention *retention,

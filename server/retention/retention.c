@@ -24,6 +24,7 @@ int retention_new(struct service *service, const struct replica *replica, struct
     retention->groups = groups;
     retention->heard = heard;
     list_init(&retention->removes);
+    list_init(&retention->trees);
     list_init(&retention->erases);
     list_init(&retention->unparks);
     list_init(&retention->policies.entries);
@@ -49,7 +50,7 @@ void retention_free(struct retention *retention)
     if (!retention) {
         return;
     }
-    assert(list_is_empty(&retention->removes) && list_is_empty(&retention->policy_requests));
+    assert(retention->removes_count == 0 && list_is_empty(&retention->policy_requests));
     assert(list_is_empty(&retention->erases) && list_is_empty(&retention->unparks));
     policies_deinit(retention);
     done_histories_deinit(retention);
@@ -83,10 +84,36 @@ int retention_take_event(struct retention *retention, struct bytes name, struct 
     return 0;
 }
 
+static void take_removal(struct retention *retention, struct call *call)
+{
+    struct reason why_not;
+    enum wire_error error = retention_check_remove_request(&call->request.remove, &why_not);
+    if (!error) {
+        error = retention_check_removal(retention, &why_not);
+    }
+    if (!error) {
+        error = retention_check_bound(retention, call->request.remove.before_id, &why_not);
+    }
+    if (error) {
+        retention_refuse(retention, call, error, why_not.text);
+        return;
+    }
+    if (retention->removes_count >= REMOVES_MAX) {
+        retention_refuse(retention, call, WIRE_BUSY,
+                         "too many removals are under way at this node: try again");
+        return;
+    }
+    if (call->request.remove.is_tree) {
+        tree_removals_take_request(retention, call);
+    } else {
+        removes_begin(retention, call, (struct remove_role){0});
+    }
+}
+
 void retention_take_request(struct retention *retention, struct call *call)
 {
     if (call->request.kind == REQUEST_REMOVE) {
-        removes_take_request(retention, call);
+        take_removal(retention, call);
     } else if (call->request.kind == REQUEST_ERASE) {
         erases_take_request(retention, call);
     } else {
@@ -101,6 +128,7 @@ void retention_turn(struct retention *retention, bool is_repairing)
     lost_removals_turn(retention);
     superseded_turn(retention);
     removes_turn(retention);
+    tree_removals_turn(retention);
     erases_turn(retention);
     keeper_clock_turn(retention);
     if (!is_repairing) { // the damage ends before the loop has read the chunk

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "proto/model/numbered/timer.h"
 #include "replication/fitness.h"
 #include "server/retention/retention_state.h"
 
@@ -135,6 +136,26 @@ static bool is_id_or_none(struct event_id id)
     return (id.counter == 0) == (id.actor == 0) && id.counter <= COUNTER_MAX;
 }
 
+// A root that ends in a slash may come from an empty variable, and would take nearly nothing.
+static enum wire_error check_root(struct bytes root, struct reason *why_not)
+{
+    if (root.data[root.length - 1] == '/') {
+        reason_set(why_not, 0,
+                   "nothing was removed: name the root of the tree without a slash at its end, as "
+                   "in /customers/42");
+    } else if (namespace_is_system(root)) {
+        reason_set(why_not, 0, "nothing was removed: trees of the system cannot be removed");
+    } else if (root.length > TIMER_TARGET_BYTES_MAX) {
+        reason_set(why_not, 0,
+                   "nothing was removed: the root of a tree has at most %d bytes. Remove its "
+                   "namespaces one by one",
+                   TIMER_TARGET_BYTES_MAX);
+    } else {
+        return 0;
+    }
+    return WIRE_INVALID_NAMESPACE;
+}
+
 enum wire_error retention_check_remove_request(const struct request_remove *request,
                                                struct reason *why_not)
 {
@@ -150,7 +171,16 @@ enum wire_error retention_check_remove_request(const struct request_remove *requ
                    "name either an event, or a namespace with at most one bound: an id or a time");
         return WIRE_INVALID_ARGUMENT;
     }
-    return !is_by_id && removal_names_check(&names, why_not) ? WIRE_INVALID_NAMESPACE : 0;
+    if (request->is_tree && (is_by_id || bounds > 0)) {
+        reason_set(why_not, 0,
+                   "nothing was removed: a tree goes as a whole, so leave out the id or the bound. "
+                   "For its older events, set a retention policy");
+        return WIRE_INVALID_ARGUMENT;
+    }
+    if (!is_by_id && removal_names_check(&names, why_not)) {
+        return WIRE_INVALID_NAMESPACE;
+    }
+    return request->is_tree ? check_root(request->name, why_not) : 0;
 }
 
 enum wire_error retention_check_clock(uint64_t clock_ms, uint64_t members_ms,

@@ -4,6 +4,7 @@
 #include "replication/replica.h"
 #include "replication/spread.h"
 #include "server/retention/event_writer.h"
+#include "server/retention/remove_tree.h"
 #include "server/retention/retention.h"
 #include "server/retention/retention_read.h"
 #include "server/retention/slow_clock.h"
@@ -181,8 +182,9 @@ struct retention {
     const struct version_vector *heard; // retention_take_event was called for these events
     bool is_over;
     struct list_node removes; // requests under way (remove.c)
-    uint32_t removes_count;
-    struct list_node erases; // requests under way (erase.c)
+    struct list_node trees;   // the same (remove_tree.c)
+    uint32_t removes_count;   // in both lists
+    struct list_node erases;  // requests under way (erase.c)
     uint32_t erases_count;
     struct list_node unparks; // requests under way (unpark.c)
     uint32_t unparks_count;
@@ -371,7 +373,18 @@ void keeper_clock_raise_alarm(const struct retention *retention, bool is_needed,
 
 // --- remove.c ------------------------------------------------------------------------------------
 
-void removes_take_request(struct retention *retention, struct call *call);
+enum { REMOVES_MAX = 256 };
+
+// Zeros for a request that stands alone.
+struct remove_role {
+    struct tree_removal *part_of; // gets the call back, in place of a client
+    bool is_name;                 // no pattern was meant, even if the name has a '*'
+    bool is_partial;              // the node has not got all events that linked members held
+    bool is_repeat;               // it takes the events that timers fired during the first removal
+};
+
+// The request has been checked. The counts are added to those that the call's reply has.
+void removes_begin(struct retention *retention, struct call *call, struct remove_role role);
 void removes_turn(struct retention *retention);
 
 // --- erase.c -------------------------------------------------------------------------------------

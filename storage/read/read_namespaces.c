@@ -281,7 +281,8 @@ int read_step_namespaces(struct store *store, struct read *read)
     const struct name_range range = {
         .after = buffer_bytes(&read->namespaces.after_name),
         .last = buffer_bytes(&read->namespaces.last_name),
-        .includes_emptied = read->namespaces.counts_keys || is_overtaken(store, read),
+        .includes_emptied = read->namespaces.lists_removed || read->namespaces.counts_keys ||
+                            is_overtaken(store, read),
     };
     int result = index_names_in_range(store->index, read->filter, range, read->namespaces.page_max,
                                       &read->namespaces.rows, &more, &next_name);
@@ -292,7 +293,8 @@ int read_step_namespaces(struct store *store, struct read *read)
     if (result == 0) {
         result = sealed_tails_find(store, &tails);
     }
-    if (result == 0 && (read->view.hides_by > 0 || tails.firsts.count > 0)) {
+    if (result == 0 && !read->namespaces.lists_removed &&
+        (read->view.hides_by > 0 || tails.firsts.count > 0)) {
         result = apply_removals(store, read, &tails);
     }
     sealed_tails_deinit(&tails);

@@ -153,8 +153,8 @@ int read_timer_lookup(struct store *store, struct row_reader *reader, struct rea
 
 struct wanted_set {
     struct timer_place place;
-    uint64_t first;
-    size_t row_at; // in the listing's `loaded`
+    uint64_t first; // 0: the timer is cancelled, so only the log knows its chunk and target
+    size_t row_at;  // in the listing's `loaded`
     size_t row_length;
 };
 
@@ -192,15 +192,17 @@ static int gather_places(struct timer_listing *listing)
            (count == 0 || bytes < query->bytes_max) && listing->places_count < STEP_PLACES_MAX) {
         listing->walk.passed = entry.place;
         listing->places_count++;
-        if (entry.is_cancelled || !is_listed(listing->filter, entry.target)) {
+        if (entry.is_cancelled ? !query->lists_cancelled
+                               : !is_listed(listing->filter, entry.target)) {
             continue;
         }
-        const struct wanted_set set = {.place = entry.place, .first = entry.first};
+        const struct wanted_set set = {.place = entry.place,
+                                       .first = entry.is_cancelled ? 0 : entry.first};
         if (buffer_append(&listing->wanted, bytes_of(&set, sizeof set))) {
             return ERR_MEMORY;
         }
         count++;
-        bytes += entry.length;
+        bytes += entry.is_cancelled ? 0 : entry.length;
     }
     query->next_due_ms = result == 0 ? entry.place.due_ms : TIMER_NONE_DUE;
     query->has_more = result == 0 && entry.place.due_ms <= listing->until_ms;
@@ -222,8 +224,10 @@ static int compare_places(const void *a, const void *b)
 static int load_row(struct timer_listing *listing, struct wanted_set *set)
 {
     struct timer_row row;
-    int result = load_set(listing->loader, set->place.id, set->first, &row);
-    if (result != 0) {
+    int result = set->first == 0
+                     ? find_set(listing->loader, listing->walk.reader, set->place.id, &row)
+                     : load_set(listing->loader, set->place.id, set->first, &row);
+    if (result != 0 || (set->first == 0 && !is_listed(listing->filter, row.event.name))) {
         return result == ROW_NONE ? 0 : result;
     }
     if (listing->query->kind == TIMERS_PAGE && row.event.data.length > TIMER_LIST_DATA_BYTES_MAX) {

@@ -280,6 +280,7 @@ integration_tests = {
     'removal_cli': 120,
     'removal_copies': 120,
     'removal_guards': 120,
+    'removal_tree': 120,
     'removal_unseen': 120,
     'retention': 300,
     'stale_index': 180,

@@ -455,6 +455,7 @@ struct request_remove {
     uint64_t before_time_ms;   // only its events with an earlier timestamp; 0: no bound
     bool is_now;               // answer when the bytes have left this node's files
     bool is_dry_run;           // count the events, and remove nothing
+    bool is_tree;              // also the namespaces below `name`
     uint64_t clock_ms;         // the clock from which before_time_ms was derived; 0: none
 };
 

@@ -1,5 +1,5 @@
-// DELETE /event/ID and /events/PATH: removes one event, or events of one namespace. POST
-// /erasures/ID waits until the bytes of an earlier removal have left this node's files.
+// DELETE /event/ID and /events/PATH: removes one event, or events of a namespace or tree.
+// POST /erasures/ID waits until the bytes of an earlier removal have left this node's files.
 
 #include <stdlib.h>
 
@@ -120,6 +120,9 @@ int http_remove_events(struct http *http, struct http_request *asked)
     if (err == 0) {
         request.remove.name = buffer_bytes(&name);
         err = read_bound(http, &asked->target, &request.remove);
+    }
+    if (err == 0) {
+        err = http_strict_flag_read(http, &asked->target, "tree", &request.remove.is_tree);
     }
     if (err == 0) {
         err = submit_removal(http, asked, &request);

@@ -328,7 +328,7 @@ static void describe_removal(const struct request_remove *remove, struct audit_l
 {
     add_id(line, "event", remove->event);
     if (remove->name.length > 0) {
-        audit_line_add(line, "namespace", remove->name);
+        audit_line_add(line, remove->is_tree ? "tree" : "namespace", remove->name);
     }
     add_id(line, "before_id", remove->before_id);
     add_time(line, "before", remove->before_time_ms);

@@ -104,6 +104,7 @@ def commands_are_logged_but_lists_and_dry_runs_are_not(folder: str) -> None:
         "access change shop --connections unlimited": 'access-change connections="unlimited"',
         f"backup {folder}/backup": "backup-start",
         "rm --namespace /orders/7 --yes": 'remove namespace="/orders/7"',
+        "rm --tree /orders/7 --yes": 'remove tree="/orders/7"',
     }
     for command, line in acts.items():
         server.weir(*command.split(), env=as_ops)

@@ -10,6 +10,7 @@ import subprocess
 import threading
 
 from harness.cluster import Cluster, damage_tables, reads_all, secret_env
+from harness.data_files import contents
 from harness.released import PREVIOUS, Programs, extract, produce_of_everything
 from harness.weir_test import CLI, SERVER, Failure, Process
 from harness.weir_test import expect, expect_equal, main, slow_test, wait_until
@@ -261,6 +262,26 @@ def an_old_node_joins_data_that_is_as_old(folder):
         cluster.wait_ready()
         node.produce("/new", "y")
         cluster.wait_equal()
+        cluster.check_same_events()
+
+
+@slow_test
+def an_old_node_refuses_a_tree_but_obeys_its_removal(folder: str) -> None:
+    with cluster_of(folder, Programs().server, SERVER) as cluster:
+        old, new = cluster[1], cluster[2]
+        names = ("/c/42", "/c/42/.a", "/c/420", "/c/42/.later")
+        texts = {name: random.Random(name).randbytes(12).hex() for name in names}
+        for name, text in texts.items():
+            old.produce(name, text, options=("--delay", "1h") if "later" in name else ())
+        cluster.wait_equal()
+        words = ("rm", "--tree", "/c/42", "--yes", "--output", "json")
+        expect("upgrade the node" in old.weir(*words, status=1).stderr, "no remedy")
+        expect_equal(len(old.events()), 3, "events after the refusal")
+        old.weir("rm", "--wait", json.loads(new.weir(*words).stdout)["removal"], seconds=60)
+        files = b"".join(contents(old.data))
+        found = [name for name, text in texts.items() if text.encode() in files]
+        expect_equal(found, ["/c/420"], "texts in the old node's files")
+        expect_equal(old.weir("timers", "list", "--output", "json").lines, [], "timers")
         cluster.check_same_events()
 
 

@@ -278,6 +278,7 @@ static void assert_same_remove(const struct request_remove *a, const struct requ
     ck_assert_uint_eq(a->before_time_ms, b->before_time_ms);
     ck_assert_uint_eq(a->clock_ms, b->clock_ms);
     ck_assert_int_eq(a->is_now, b->is_now);
+    ck_assert_int_eq(a->is_tree, b->is_tree);
     ck_assert_int_eq(a->is_dry_run, b->is_dry_run);
 }
 

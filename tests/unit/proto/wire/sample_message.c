@@ -375,6 +375,7 @@ static void sample_remove(struct sample *sample, struct request_remove *remove)
     remove->before_time_ms = number(sample, 64);
     remove->clock_ms = toss(sample) ? number(sample, 64) : 0;
     remove->is_now = toss(sample);
+    remove->is_tree = toss(sample);
     remove->is_dry_run = toss(sample);
 }
 

@@ -154,13 +154,13 @@ static size_t optional_elements(struct bytes message)
         return 6;
     case REQUEST_NUMBERED: // steps, last id
     case REQUEST_ATTACH:   // client, rights
+    case REQUEST_REMOVE:   // clock, tree
     case REQUEST_TAKE:     // events per key, bytes at most
         return 2;
     case REQUEST_SUBSCRIBE:     // accounted
     case REQUEST_HELLO:         // token
     case REQUEST_PING:          // last id
     case REQUEST_SUBSCRIPTIONS: // rights
-    case REQUEST_REMOVE:        // clock
     case REQUEST_RETENTION:     // LIST: the client reads done-by
         return 1;
     default:
