@@ -33,7 +33,6 @@ actor_id: auto
 # With a certificate (below), clients on other machines must use TLS. An address that begins with tls:
 # (tls:*, tls:db1.example:3001) accepts only TLS, even from this machine, and no other nodes; one that
 # begins with plain: also accepts unencrypted clients from anywhere.
-# Until you require tokens (weir access on), everyone who can connect can read and write everything.
 # [--listen, repeatable; WEIR_LISTEN, separated by commas]
 listen:
   - 127.0.0.1
@@ -58,7 +57,7 @@ socket_admin: true
 admin_token_file: ''
 
 # Whether a connection that comes from the address that it goes to counts as one from this machine, which
-# may use HTTP without a token, plain text instead of TLS, and join without the secret. Set it to false
+# is served while access is off, may use plain text, and may join without the secret. Set it to false
 # where ports are forwarded from that address, as in rootless containers: then only loopback and Unix
 # sockets count. [WEIR_OWN_ADDRESS_IS_LOCAL]
 own_address_is_local: true
@@ -76,6 +75,10 @@ tls_key_file: ''
 # but never more than the system's limit of open files allows. auto: as many as fit into half of
 # max_memory_mb, at 16 KiB each, or 24 KiB with a certificate. [WEIR_CONNECTIONS_MAX]
 connections_max: auto
+
+# Who may use the native protocol, as weir, libweir and links do. local: this machine, and others only when
+# clients need a token (weir access on). open: everyone who can connect. Members need neither. [WEIR_NATIVE]
+native: local
 
 # Who may use HTTP, which the same addresses speak. local: this machine, and others only when clients need
 # a token (weir access on). open: everyone who can connect. off: nobody. [WEIR_HTTP]

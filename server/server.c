@@ -184,6 +184,7 @@ static int open_net(struct server *server, struct reason *reason)
     server->frontends[0] = (struct net_frontend){&FRONTEND_HTTP, &server->http};
     server->frontends[1] = (struct net_frontend){&FRONTEND_RESP, &server->resp};
     server->frontends[2] = (struct net_frontend){&FRONTEND_NATIVE, &server->native};
+    server->native.is_local_only = config->native == 0;
     server->native.pieces = piece_table_new(server->budget.connections_bytes / 2);
     if (server->native.pieces == NULL) {
         return reason_set(reason, ERR_MEMORY, "out of memory");
@@ -369,6 +370,13 @@ static const char *find_open_address(const struct server *server, bool is_plain)
     return "";
 }
 
+// Whether a protocol serves other machines while access is off.
+static bool has_open_protocol(const struct server *server)
+{
+    return !server->native.is_local_only || server->http.openness == HTTP_OPEN ||
+           server->resp.openness == RESP_OPEN;
+}
+
 static int open_cluster(struct server *server, struct reason *reason)
 {
     const struct config *config = server->config;
@@ -412,7 +420,7 @@ static int open_cluster(struct server *server, struct reason *reason)
         .save_access = node_storage_save_access,
         .access_on = access_on,
         .admin_token_hash = admin_token_hash,
-        .address = find_open_address(server, false),
+        .address = has_open_protocol(server) ? find_open_address(server, false) : "",
         .plain_address = find_open_address(server, true),
         .socket = server->own_socket,
         .save_context = &server->storage,

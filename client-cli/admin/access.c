@@ -46,7 +46,7 @@ static const struct action actions[] = {
     [WEIR_ACCESS_REMOVE] = {"remove", "NAME",
                             "make all nodes refuse a token; this cannot be undone"},
     [WEIR_ACCESS_ON] = {"on", "", "require a token from the clients of all nodes"},
-    [WEIR_ACCESS_OFF] = {"off", "", "let everyone who can reach a node do everything"},
+    [WEIR_ACCESS_OFF] = {"off", "", "let clients do without a token"},
     [ACTION_DERIVE] = {"derive", "RIGHTS [--expires WHEN]",
                        "print a short-lived token for HTTP, with some of your rights"},
     {0},
@@ -410,8 +410,8 @@ static int print_list(const struct cli *cli, struct output *output, const struct
     if (err == 0 && format != FORMAT_JSON) {
         cli_remark(cli, result->access->is_on
                             ? "access is on: clients need a token"
-                            : "access is off: everyone who can reach a node may do everything; to "
-                              "require tokens, use `weir access on'");
+                            : "access is off: clients need no token; to require tokens, use `weir "
+                              "access on'");
     }
     return err;
 }

@@ -165,9 +165,8 @@ static int print_human(struct output *output, const struct weir_result *result, 
     int err = print_identity(output, status, cursor);
     if (err == 0 && access) {
         err = output_text(output, "Access:        %s\n",
-                          strcmp(access, "on") == 0
-                              ? "on: clients need a token"
-                              : "off: everyone who can reach a node may do everything");
+                          strcmp(access, "on") == 0 ? "on: clients need a token"
+                                                    : "off: clients need no token");
     }
     if (err != 0 || status->memory_bytes == 0) { // the node tells only administrators more
         return err;

@@ -7,5 +7,4 @@ data_dir: /var/lib/weir/weir-data
 # The same file on all three machines.
 cluster_secret_file: /etc/weir/secret
 
-# Everyone who can connect may read and write, until you run `weir access on` (docs/access.md).
-# Until then, HTTP is for the machine itself; `http: open` lets others use it too.
+# Clients on other machines are refused until you run `weir access on` (docs/access.md).

@@ -40,6 +40,7 @@ enum config_key {
     CONFIG_TLS_CERTIFICATE_FILE,
     CONFIG_TLS_KEY_FILE,
     CONFIG_CONNECTIONS_MAX,
+    CONFIG_NATIVE,
     CONFIG_HTTP,
     CONFIG_HTTP_ORIGINS,
     CONFIG_HTTP_NAMES,
@@ -117,6 +118,7 @@ struct config {
     char tls_certificate_file[CONFIG_PATH_BYTES_MAX + 1]; // empty: none, and no key
     char tls_key_file[CONFIG_PATH_BYTES_MAX + 1];
     uint64_t connections_max; // or CONFIG_AUTO
+    uint64_t native;          // 0: local, 1: open
     uint64_t http;            // local, open, off, in the order of enum http_openness
     char http_origins[CONFIG_HTTP_NAMES_MAX][CONFIG_ADDRESS_BYTES_MAX + 1]; // "https://a.example"
     unsigned http_origins_count;

@@ -93,6 +93,8 @@ static void format_value(const struct config *config, enum config_key key,
         snprintf(out, size, "%s", config->own_address_is_local != 0 ? "true" : "false");
     } else if (key == CONFIG_HTTP_TRACEPARENT) {
         snprintf(out, size, "%s", config->http_traceparent != 0 ? "true" : "false");
+    } else if (key == CONFIG_NATIVE) {
+        snprintf(out, size, "%s", config->native != 0 ? "open" : "local");
     } else if (key == CONFIG_HTTP || key == CONFIG_REDIS) {
         static const char *const WORDS[] = {"local", "open", "off"};
         snprintf(out, size, "%s", WORDS[key == CONFIG_HTTP ? config->http : config->redis]);

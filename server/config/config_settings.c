@@ -8,6 +8,7 @@
 const char *const CONFIG_LEVELS[] = {"error", "warning", "info", "debug", "trace", NULL};
 static const char *const COMPRESSIONS[] = {"none", "lz4", NULL};
 static const char *const LINKS[] = {"auto", "required", NULL};
+static const char *const NATIVE_OPENNESS[] = {"local", "open", NULL};
 static const char *const OPENNESS[] = {"local", "open", "off", NULL};
 static const char *const READS[] = {"local", "linearizable", NULL};
 const char *const CONFIG_TRUTHS[] = {"false", "true", "no", "yes", "off", "on", "0", "1", NULL};
@@ -103,6 +104,12 @@ const struct setting CONFIG_SETTINGS[CONFIG_KEYS] = {
                                 .min = 1,
                                 .max = 1000000,
                                 AT(connections_max)},
+    [CONFIG_NATIVE] = {.name = "native",
+                       .environment = "WEIR_NATIVE",
+                       .kind = KIND_CHOICE,
+                       .choices = NATIVE_OPENNESS,
+                       .initial = "local",
+                       AT(native)},
     [CONFIG_HTTP] = {.name = "http",
                      .environment = "WEIR_HTTP",
                      .kind = KIND_CHOICE,

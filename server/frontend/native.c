@@ -111,6 +111,9 @@ static int native_open(const struct frontend_config *config, struct frontend **f
         free(native);
         return err;
     }
+    if (settings && settings->is_local_only && !config->is_local) {
+        session_require_access_on(native->session);
+    }
     (void)token_place_move(&native->frontend.place, config->service, NULL, 0);
     *frontend_out = &native->frontend;
     return 0;

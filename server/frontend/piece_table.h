@@ -19,9 +19,11 @@ struct piece_key {
     uint32_t length;
 };
 
-// The settings of FRONTEND_NATIVE. Without them, a node takes only whole requests.
+// The settings of FRONTEND_NATIVE. Without them, a node takes only whole requests, from any
+// machine.
 struct native_settings {
     struct piece_table *pieces;
+    bool is_local_only; // while access is off
 };
 
 // The table exceeds `bytes_max` only for a single request. NULL without memory.

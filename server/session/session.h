@@ -85,8 +85,9 @@ struct session {
     const struct rights *rights; // as long as the service's access; NULL: everything
     const struct denial *denied; // nothing, and this is what the client is told; NULL: something
     bool is_admin;
-    bool is_from_socket; // the node's own, and may do everything
-    bool is_local;       // the client is on this machine
+    bool is_from_socket;  // the node's own, and may do everything
+    bool is_local;        // the client is on this machine
+    bool needs_access_on; // it may do nothing while access is off
     bool has_token;
     uint8_t token_hash[HMAC_LENGTH];
     char token_name[ACCESS_NAME_BYTES_MAX + 1]; // or its maker's; kept if it ends; empty: unknown

@@ -32,6 +32,10 @@ static const struct denial NEEDS_TOKEN = {
     "administrator for one (weir access add). On its machine, root and the node's user need none "
     "with --socket DATA_DIR/socket",
     DETAIL_NEEDS_TOKEN};
+static const struct denial NEEDS_ACCESS_ON = {
+    WIRE_DENIED,
+    "clients on other machines are refused while access is off: give yours tokens (weir access "
+    "add) and run weir access on, or start this node with native: open (WEIR_NATIVE=open)"};
 static const struct denial UNKNOWN_TOKEN = {
     WIRE_DENIED,
     "this token is not valid here: it was removed, has expired or is of another cluster; ask an "
@@ -170,6 +174,8 @@ static void judge(struct session *session)
     } else if (access && access->is_closed) {
         bool is_full = store_refusal(session->service->node->store, NULL) == ERR_FULL;
         session->denied = is_full ? &ACCESS_CLOSED_AND_FULL : &ACCESS_CLOSED;
+    } else if (session->needs_access_on && service_is_open(session->service)) {
+        session->denied = &NEEDS_ACCESS_ON;
     } else if (session->derived) {
         session->denied = check_derived(access, session);
         session->rights = &session->derived->token.rights;
@@ -293,6 +299,12 @@ void session_set_address(struct session *session, const char *address)
 void session_set_local(struct session *session)
 {
     session->is_local = true;
+}
+
+void session_require_access_on(struct session *session)
+{
+    session->needs_access_on = true;
+    (void)session_look_up(session);
 }
 
 void session_set_administrator(struct session *session)

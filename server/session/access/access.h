@@ -36,6 +36,9 @@ const struct access_token *session_valid_token(const struct session *session);
 // Sets the client's address, for the log. It is copied, and may be cut.
 void session_set_address(struct session *session, const char *address);
 
+// Denies the session everything whenever access is off, whatever its token.
+void session_require_access_on(struct session *session);
+
 // --- For the service ---------------------------------------------------------------------------
 
 struct access;

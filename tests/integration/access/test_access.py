@@ -266,10 +266,40 @@ def a_token_travels_with_tls(folder):
 
 
 @test
+def other_machines_need_tokens_or_an_open_node(folder: str) -> None:
+    with Network(folder, "ab") as machines:
+        here, other = machines["a"], machines["b"]
+        serve = "weir-server --data-dir /var/lib/weir --listen '*'"
+
+        def expect_refused(command: str) -> None:
+            said = other.run(command, FAILED).stderr
+            expect("weir access on" in said and "native: open" in said, "no remedies", said)
+
+        node = here.start(f"env WEIR_HTTP=open WEIR_REDIS=open {serve}")
+        node.stderr.wait_line("^ready: ")
+        here.run("weir -H a produce -n /a -d kept --expect any")
+        other.run("""echo '{"namespace":"/a","trim":{"keep":0}}' > trim.json; weir -H a ping""")
+        for words in ("consume", "produce -n /a -d x", "transact trim.json", "status"):
+            expect_refused(f"weir -H a {words}")
+        token = here.run("weir access add shop --consume '/**' -q").stdout.strip()
+        read = f"env WEIR_TOKEN={token} weir -H a --insecure consume -n /a --output raw"
+        expect_refused(read)
+        here.run("weir access on")
+        tail = other.start(read + " --follow")
+        tail.stdout.wait_line("^kept")
+        here.run("weir access off")
+        expect_equal(tail.wait(), FAILED, "the status of a tail when access is off again")
+        expect("native: open" in tail.stderr.text(), "no remedy", tail.stderr.text())
+        node.kill()
+        here.start(f"env WEIR_NATIVE=open {serve}").stderr.wait_line("^ready: ")
+        expect_equal(other.run("weir -H a consume -n /a --output raw").stdout, "kept\n")
+
+
+@test
 def a_token_is_not_shown_to_other_machines_without_tls(folder):
     with Network(folder, "ab") as machines:
-        node = machines["a"].start("weir-server --data-dir /var/lib/weir --listen '*'")
-        node.stderr.wait_line("^ready: ")
+        serve = "env WEIR_NATIVE=open weir-server --data-dir /var/lib/weir --listen '*'"
+        machines["a"].start(serve).stderr.wait_line("^ready: ")
         token = machines["a"].run("weir access add shop --consume '/**' -q").stdout.strip()
         for name, option, status in (("a", "", 0), ("b", "", FAILED), ("b", "--insecure", 0)):
             ended = machines[name].run(f"WEIR_TOKEN={token} weir -H a {option} consume", status)

@@ -249,14 +249,19 @@ def a_node_that_only_reads_wants_the_same_tokens(folder):
 def an_open_address_raises_an_alarm(folder):
     if os.getuid() != 0 or not shutil.which("unshare"):
         raise Skip("needs root and unshare, for a network of its own")
-    server = Server(folder, "--listen", "*", prefix=("unshare", "--net"))
+    isolated = ("unshare", "--net")
+    server = Server(folder, "--listen", "*", prefix=isolated)
 
     def codes():
         path = os.path.join(server.data, "socket")
         status = json.loads(over(path, "cluster", "status", "--output", "json").stdout)
         return [alarm["code"] for alarm in status["alarms"]]
 
-    expect_equal(codes(), ["access_off"], "alarms while access is off")
+    expect_equal(codes(), [], "alarms while other machines are refused")
+    for protocol in ("NATIVE", "HTTP", "REDIS"):
+        server.stop()
+        server = Server(folder, "--listen", "*", prefix=isolated, env={f"WEIR_{protocol}": "open"})
+        expect_equal(codes(), ["access_off"], f"alarms while {protocol} is open")
     done(server, ON)
     expect_equal(codes(), ["plain_text"], "alarms while it is on")
     server.options = []

@@ -174,7 +174,7 @@ def the_examples_for_three_machines_make_a_cluster(folder):
             machine.start("weir-server --config /etc/weir/weir.yaml")
         wait_until(lambda: all_are_equal(machines["node1"], 2), "a cluster of three", 60)
         produce = "weir -H node2 produce -n /a -d x"
-        produces = lambda: machines["node3"].run(produce, status=None).returncode == 0
+        produces = lambda: machines["node2"].run(produce, status=None).returncode == 0
         wait_until(produces, "node2 may produce", 60)
 
 
