@@ -166,7 +166,7 @@ static enum run_outcome store_start(struct outbound *out, const char *cursor)
 static enum run_outcome find_goal(struct outbound *out)
 {
     struct weir_subscribe_options end = outbound_select_events(out, WEIR_START_END);
-    end.stop = WEIR_STOP_NOW; // the reported end of a tail may never reach this node
+    end.stop = WEIR_STOP_NOW; // a tail would wait for the reported end
     free(out->goal);
     out->goal = NULL;
     return outbound_find_cursor(out, end, &out->goal);

@@ -22,8 +22,8 @@ extern "C" {
 
 enum weir_start {
     WEIR_START_BEGINNING = 0,
-    WEIR_START_END = 1,      // after the events that the node has; a tail also skips those that
-                             // connected members have reported, unless it asks for the latest
+    WEIR_START_END = 1,      // after the events that the node has; a tail first waits a little for
+                             // those that members have reported, unless it asks for the latest
     WEIR_START_AFTER_ID = 2, // after start_id, in canonical order
     WEIR_START_AT_ID = 3,
     WEIR_START_CURSOR = 4,

@@ -189,6 +189,10 @@ void session_set_features(struct session *session, uint32_t features);
 // numbers.
 void session_ignore_gaps(struct session *session);
 
+// Says that the owner confirms no start to its client, so its tails from the end skip all events
+// that members have reported, even if the node still lacks them.
+void session_skip_backlog(struct session *session);
+
 // Submits a request; what must be kept is copied. Everything that is wrong with a request is
 // answered by a reply (REPLY_ERROR), also ERR_MEMORY. HELLO is the front end's own, not for here.
 // Positive outcome SESSION_SATURATED: not taken; submit again when the session is ready.

@@ -163,6 +163,11 @@ void session_ignore_gaps(struct session *session)
     session->ignores_gaps = true;
 }
 
+void session_skip_backlog(struct session *session)
+{
+    session->skips_backlog = true;
+}
+
 void session_set_late_text(struct session *session, const char *text)
 {
     session->late_text = text;

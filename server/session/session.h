@@ -62,6 +62,7 @@ struct session {
     void *owner;
     bool is_inside;                // the node's own, with which a group reads; else a front end's
     bool ignores_gaps;             // see session_ignore_gaps
+    bool skips_backlog;            // see session_skip_backlog
     struct list_node link;         // of the service's sessions
     struct list_node ready_link;   // of the service's ready or ready_inside
     struct list_node patient_link; // of those that have only answers to acknowledgements

@@ -262,6 +262,7 @@ static int subscribe_to_key(struct resp_call *call, uint32_t key)
         return RESP_WAITING;
     }
     wanted->may_skip_backlog = request.subscribe.start == START_END;
+    session_skip_backlog(call->resp->session);
     return resp_submit(call, 1 + key, &request);
 }
 

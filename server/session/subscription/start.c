@@ -43,6 +43,17 @@ bool subscription_starts_at_reported_end(const struct subscription *subscription
            !subscription->latest;
 }
 
+// The tail skips only events that a read at this node has from now on. So a node that is still
+// behind delivers the rest of its backlog.
+static void begin_at_shown_end(struct subscription *subscription)
+{
+    const struct session *session = subscription->session;
+    if (!session->skips_backlog) {
+        version_vector_cut(&subscription->cursor, store_port_shown(session->service->port));
+    }
+    subscription_begin_replay(subscription);
+}
+
 // After a timeout the tail begins too, because a node that is behind must still answer.
 static void end_resolved(struct waiter *waiter, int result)
 {
@@ -50,7 +61,7 @@ static void end_resolved(struct waiter *waiter, int result)
     if (result == ERR_CLOSED) {
         subscription_fail(subscription, WIRE_SHUTTING_DOWN, TEXT_NODE_STOPPING);
     } else {
-        subscription_begin_replay(subscription);
+        begin_at_shown_end(subscription);
     }
 }
 
@@ -83,7 +94,7 @@ static void begin_at_end(struct subscription *subscription)
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     } else if (service->is_shutting_down ||
                version_vector_includes(store_port_shown(service->port), &subscription->cursor)) {
-        subscription_begin_replay(subscription);
+        begin_at_shown_end(subscription);
     } else {
         await_end(subscription);
     }

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Where readers start at a node that lacks events, and at positions that the cluster never had."""
 
+import re
 import time
 from pathlib import Path
 
@@ -45,7 +46,7 @@ def drain(node: Server, name: str) -> list[str]:
 
 
 @test
-def the_end_includes_the_backlog_of_a_node_that_returns(folder: str) -> None:
+def a_tail_from_the_end_gets_the_backlog_that_a_read_after_it_lacks(folder: str) -> None:
     with Cluster(folder, 3, "--cluster-timeout", "4s") as cluster:
         node = return_with_backlog(cluster)
         [http_tail] = open_tails(node, 1)
@@ -56,6 +57,7 @@ def the_end_includes_the_backlog_of_a_node_that_returns(folder: str) -> None:
         cluster.wait_ready()
         node.weir("subscriptions", "create", "cli", *MAIL, "--from", "end")
         expect_equal(node.events(*MAIL, "--from", "end"), [], "a bounded read")
+        expect_equal(node.events(*MAIL), [], "a read after the start of the tails")
         cluster[1].produce("/mail", "new")
         release_events(cluster)
         cluster.wait_equal()
@@ -63,14 +65,14 @@ def the_end_includes_the_backlog_of_a_node_that_returns(folder: str) -> None:
         expect_equal(drain(node, "cli"), ["new"])
         for tail in tails:
             tail.stdout.wait_line("new", SECONDS)
-            expect_equal(tail.stdout.lines(), ["new"])
+            expect_equal(tail.stdout.lines(), ["old"] * 300 + ["new"])
         with http_tail:
             received = b""
             while b'"new"' not in received:
                 piece = http_tail.recv(1 << 16)
                 expect(piece, "the tail was closed", received)
-                received += piece
-        expect(b'"old"' not in received, "the HTTP tail got the backlog")
+                received = re.sub(rb"\r\n[0-9a-f]+\r\n", b"", received + piece)  # chunk sizes
+        expect_equal(received.count(b'"old"'), 300, "the backlog in the HTTP tail")
 
 
 @test
@@ -95,7 +97,8 @@ def a_read_after_a_start_at_the_end_has_the_skipped_events(folder: str) -> None:
         node = return_with_backlog(cluster)
         cluster.wait_ready()
         began = time.monotonic()
-        tail = node.weir_start("consume", *MAIL, "--tail", "--from", "end", "-v", "--output", "raw")
+        words = ("consume", *MAIL, "--tail", "--from", "end", "-v", "--output", "raw")
+        tail = node.weir_start(*words)
         wait_until(lambda: node.status()["subscriptions"] == 1, "the tail has arrived", SECONDS)
         cluster[1].produce("/mail", "new")
         tail.stderr.wait_line("subscribed", SECONDS)
@@ -105,14 +108,17 @@ def a_read_after_a_start_at_the_end_has_the_skipped_events(folder: str) -> None:
         expect(time.monotonic() - began >= 2, "the creation did not wait for the backlog")
 
         began = time.monotonic()
-        second = node.weir_start("consume", *MAIL, "--tail", "--from", "end", "-v")
+        second = node.weir_start(*words)
         wait_until(lambda: node.status()["subscriptions"] >= 2, "the second has arrived", SECONDS)
         release_events(cluster)
         second.stderr.wait_line("subscribed", SECONDS)
         has_given_up = time.monotonic() - began >= 4  # only on an overloaded machine
         expect(has_given_up or len(node.events(*MAIL)) >= 300, "the read lacks the backlog")
-        tail.stdout.wait_line("new", SECONDS)
-        expect_equal(tail.stdout.lines(), ["new"])
+        cluster[1].produce("/mail", "last")
+        second.stdout.wait_line("last", SECONDS)
+        expect(has_given_up or "old" not in second.stdout.lines(), "a backlog that came in time")
+        tail.stdout.wait_line("last", SECONDS)
+        expect_equal(tail.stdout.lines(), ["old"] * 300 + ["new", "last"])
 
 
 @test

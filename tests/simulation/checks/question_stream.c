@@ -96,26 +96,6 @@ static uint32_t first_due(const struct question *question, const struct request_
     return first;
 }
 
-// A tail may also pass the events that another machine has stored, and so may have reported.
-static uint64_t highest_end(const struct question *question, const struct version_vector *now,
-                            uint16_t actor)
-{
-    const struct world *world = question->world;
-    const struct request_subscribe *subscribe = &question->request.subscribe;
-    uint64_t counter = version_vector_get(now, actor);
-    if (subscribe->end != END_NEVER || subscribe->is_latest) {
-        return counter;
-    }
-    struct version_vector stored = {0};
-    for (unsigned i = 0; i < world->machines_count; i++) {
-        machine_raise_to_held(world->machines[i], &stored);
-        memory_must(version_vector_merge(&stored, &world->machines[i]->held_earlier));
-    }
-    uint64_t reported = version_vector_get(&stored, actor);
-    version_vector_deinit(&stored);
-    return reported > counter ? reported : counter;
-}
-
 static void judge_start(const struct question *question, const struct version_vector *start,
                         const struct version_vector *now)
 {
@@ -133,7 +113,7 @@ static void judge_start(const struct question *question, const struct version_ve
             judge_strand(question, strand, (uint16_t)actor,
                          version_vector_get(start, (uint16_t)actor),
                          history_event_above(strand, version_vector_get(&question->floor, actor)),
-                         history_event_above(strand, highest_end(question, now, (uint16_t)actor)));
+                         history_event_above(strand, version_vector_get(now, (uint16_t)actor)));
         } else if (strand) {
             uint32_t first = start_first(&asked, &question->start, strand, (uint16_t)actor);
             uint64_t counter = version_vector_get(start, (uint16_t)actor);
