@@ -585,6 +585,12 @@ static bool take_refusal(struct produces *produces, struct outgoing *outgoing, u
         return false;
     }
     reason_set(&outgoing->reason, err, "%.*s", (int)text.length, (const char *)text.data);
+    if (code == WIRE_EXISTS && outgoing->conditional) {
+        // The key is taken, so no attempt sets a timer that fires. Later produces go on.
+        outgoing->conditional->is_unknown = false;
+        produces_settle(produces, outgoing, WEIR_ERR_CONFLICT);
+        return false;
+    }
     bool is_in_doubt = outgoing->attempts.is_in_doubt;
     if (err == ERR_CLOSED || (is_in_doubt ? note_refused_repeat(produces, outgoing, code, now)
                                           : can_come(&produces->limits, outgoing, code))) {

@@ -46,7 +46,7 @@ const char *weir_err_text(int err)
 {
     switch (err) {
     case WEIR_ERR_CONFLICT:
-        return "the namespace is not at the expected version";
+        return "the namespace is not at the expected version, or the key is a cancelled timer's";
     case WEIR_ERR_STALE_EPOCH:
         return "the producer has used a higher epoch";
     case WEIR_ERR_SEQUENCE_GAP:

@@ -1703,7 +1703,7 @@ components:
         | 405 | `wrong_method` | use another method |
         | 408 | `slow` | send the request faster |
         | 409, 400 | `sequence_gap` | send the producer's missing requests first |
-        | 409 | `exists` | a subscription of that name has other options, or a token has that name |
+        | 409 | `exists` | a subscription of that name has other options, a token has that name, or the key belongs to a timer that was or would be cancelled |
         | 409 | `lease_lost` | some leases have ended: leave their events alone |
         | 409 | `skipped` | a replay has left events of weir's own namespaces parked |
         | 409 | `refused` | the namespace has only plain events, so it gets no numbers; or the node only reads |

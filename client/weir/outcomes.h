@@ -33,7 +33,7 @@ enum weir_err {
     WEIR_ERR_UNSUPPORTED = -17, // valid, but this node or this version of the library cannot do
                                 // it
     // The leader refused a produce with conditions (weir/produce.h):
-    WEIR_ERR_CONFLICT = -32,     // the namespace is not at the expected version
+    WEIR_ERR_CONFLICT = -32,     // not the expected version, or a cancelled timer's key
     WEIR_ERR_STALE_EPOCH = -33,  // the producer has used a higher epoch
     WEIR_ERR_SEQUENCE_GAP = -34, // the sequence is not the producer's next
 

@@ -119,23 +119,22 @@ func TestLiveRepeatsTellWhetherTheirTimerIsCancelled(t *testing.T) {
 	tx := transaction(weir.Append(name, "", batch("a")...),
 		weir.Append(name, "", batch("b")...).After(time.Hour))
 	tx.Key = "transaction"
-	set := func(wantCancelled bool) []string {
+	set := func(wantCancelled bool, wantErr error) []string {
 		produced, err := client.Produce(background, name, nil,
 			weir.WithDelay(time.Hour), weir.WithKey("produce"))
-		is(t, err, nil)
+		is(t, err, wantErr)
 		committed, err := client.Transact(background, tx)
 		is(t, err, nil)
-		equal(t, produced.Cancelled, wantCancelled)
 		equal(t, committed.Parts[1].Cancelled, wantCancelled)
 		return []string{produced.Timer, committed.Parts[1].Timer}
 	}
-	timers := set(false)
-	equal(t, set(false), timers)
+	timers := set(false, nil)
+	equal(t, set(false, nil), timers)
 	for _, id := range timers {
 		_, err := client.CancelTimer(background, id)
 		is(t, err, nil)
 	}
 	equal(t, log.count("WARN"), 0)
-	equal(t, set(true), timers)
-	equal(t, log.count("WARN"), 2)
+	equal(t, set(true, weir.ErrConflict)[1], timers[1])
+	equal(t, log.count("WARN"), 1)
 }

@@ -205,9 +205,13 @@ static int judge_transaction(struct leader *leader, struct round_draft *round,
     }
     bool has_failed =
         IS_PLANTED(PLANTED_KEY_AFTER_CONDITIONS) && !leader_parts_judge(leader, request);
-    if (!has_failed && !judge_is_repeat(rows_of(leader, request).newest, &request->verdict) &&
-        !(request->has_timers && leader_timers_refuse_misnamed(leader, request)) &&
-        leader_parts_judge(leader, request)) {
+    if (!has_failed && judge_is_repeat(rows_of(leader, request).newest, &request->verdict)) {
+        if (request->seeks_timers) {
+            leader_timers_refuse_reused_key(request);
+        }
+    } else if (!has_failed &&
+               !(request->has_timers && leader_timers_refuse_misnamed(leader, request)) &&
+               leader_parts_judge(leader, request)) {
         return judge_steps(leader, round, request);
     }
     request_move(leader, request, &round->requests);

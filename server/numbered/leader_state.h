@@ -286,6 +286,10 @@ bool leader_timers_judge(struct leader *leader, struct leader_request *request);
 // position has not passed. "Not waiting" would be a false answer.
 bool leader_timers_refuse_misnamed(const struct leader *leader, struct leader_request *request);
 
+// Takes a request that is judged a repeat. Sets the error WIRE_EXISTS instead if that answer would
+// leave the client without a timer or a cancel that it counts on.
+void leader_timers_refuse_reused_key(struct leader_request *request);
+
 // Returns the bytes that the slot needs in addition to the request's events.
 size_t leader_timers_room(const struct leader_request *request);
 

@@ -235,6 +235,57 @@ bool leader_timers_refuse_misnamed(const struct leader *leader, struct leader_re
     return false;
 }
 
+// The request that has set a timer cannot have cancelled it too, so this one is not its repeat.
+static bool cancels_holder_of_key(const struct leader_request *request)
+{
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        const struct leader_step *step = &request->plan[i];
+        if (step->step.kind == PART_CANCEL && step->row->timer.is_found &&
+            event_id_compare(part_timer_id(&step->step), request->verdict.first) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// A request with ordinary events stays a repeat, or its client would store them again.
+static bool repeats_only_cancelled_timers(const struct leader_request *request)
+{
+    const struct leader_step *first = NULL;
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        const struct leader_step *step = &request->plan[i];
+        if (step->step.count > 0 && step->step.kind != PART_TIMER) {
+            return false;
+        }
+        if (!first && step->step.kind == PART_TIMER) {
+            first = step;
+        }
+    }
+    return first && first->row->timer.is_found && first->row->timer.is_cancelled;
+}
+
+// The key stays taken, because a late retry would otherwise revive the cancelled timer.
+void leader_timers_refuse_reused_key(struct leader_request *request)
+{
+    assert(request->seeks_timers && request->verdict.outcome == OUTCOME_REPEATED);
+    if (cancels_holder_of_key(request)) {
+        reason_set(&request->reason, 0,
+                   "nothing was stored or cancelled: the key belongs to the timer that this "
+                   "transaction cancels; give the transaction a new key");
+    } else if (repeats_only_cancelled_timers(request)) {
+        char id[EVENT_ID_TEXT_LENGTH + 1];
+        event_id_format(request->verdict.first, id);
+        reason_set(&request->reason, 0,
+                   "no timer was set: the key belongs to timer %s, which was cancelled; a new "
+                   "timer needs a new key",
+                   id);
+    } else {
+        return;
+    }
+    request->error = WIRE_EXISTS;
+    request->verdict = (struct produce_verdict){0};
+}
+
 size_t leader_timers_room(const struct leader_request *request)
 {
     size_t bytes = SLOT_SWITCH_BYTES; // before the notes

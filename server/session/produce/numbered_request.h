@@ -86,11 +86,11 @@ static inline void numbered_request_unref(struct numbered_request *request)
     }
 }
 
-// Whether a produce that ended like this stops the later ones of its connection. WIRE_REFUSED is a
-// verdict, like a conflict.
+// Whether a produce that ended like this stops the later ones of its connection. WIRE_REFUSED and
+// WIRE_EXISTS are verdicts, like a conflict.
 static inline bool numbered_error_breaks(enum wire_error error)
 {
-    return error != 0 && error != WIRE_REFUSED;
+    return error != 0 && error != WIRE_REFUSED && error != WIRE_EXISTS;
 }
 
 // Whether a failure of this request and of its neighbours stops the later ones of the connection.

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import http from "node:http";
-import { Append, Cancel, LeaseLost, Weir } from "../../../clients/js/src/index.js";
+import { Append, LeaseLost, Weir } from "../../../clients/js/src/index.js";
 
 const REASON = "the job has exceeded its time limit of 300 ms";
 const [check, url, token] = process.argv.slice(2);
@@ -171,15 +171,16 @@ const checks = {
     const first = await set();
     assert.ok(!(await set()).cancelled);
     await weir.cancelTimer(first.timer);
-    const parts = [new Cancel("/a", first.timer), new Append("/b", ["x"], later)];
+    await assert.rejects(set, { name: "Conflict", type: "exists" });
+    const parts = [new Append("/a", ["x"]), new Append("/b", ["x"], later)];
     const move = async () => (await weir.transact(parts, { key: "t" })).parts[1];
     const { timer } = await move(), repeat = await move();
     assert.deepEqual([repeat.timer, repeat.cancelled, warnings], [timer, undefined, []]);
     await weir.cancelTimer(timer);
-    for (const call of [set, set, move, move]) {
+    for (const call of [move, move]) {
       assert.equal((await call()).cancelled, true);
     }
-    assert.deepEqual(["/a", "/b"].map((name) => countWarnings(`was set in ${name},`)), [1, 1]);
+    assert.deepEqual(countWarnings("was set in /b,"), 1);
   },
 };
 

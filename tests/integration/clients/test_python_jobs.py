@@ -358,15 +358,16 @@ def a_repeat_tells_of_its_timers_and_warns_if_they_are_cancelled(folder: str) ->
     first = client.produce("/a", delay=3600, key="k")
     expect_equal(client.produce("/a", delay=3600, key="k").cancelled, False)
     client.cancel_timer(first.timer)
-    parts = weir.Cancel("/a", first.timer), weir.Append("/b", ["x"], delay=3600)
+    with contextlib.suppress(weir.Conflict):
+        expect(False, "no conflict", client.produce("/a", delay=60, key="k"))
+    parts = weir.Append("/a", ["x"]), weir.Append("/b", ["x"], delay=3600)
     timer = client.transact(*parts, key="t").parts[1].timer
     repeat = client.transact(*parts, key="t").parts[1]
     expect_equal((repeat.timer, bool(repeat.cancelled), logged), (timer, False, []))
     client.cancel_timer(timer)
     for _ in range(2):
-        expect_equal(client.produce("/a", delay=60, key="k").cancelled, True)
         expect_equal(client.transact(*parts, key="t").parts[1].cancelled, True)
-    expect_equal([count_logged(f"no timer was set in {name},") for name in ("/a", "/b")], [1, 1])
+    expect_equal(count_logged("no timer was set in /b,"), 1)
 
 
 if __name__ == "__main__":

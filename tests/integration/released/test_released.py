@@ -89,11 +89,22 @@ def a_subscription_goes_on_behind_what_was_done(folder, version):
     expect_equal(got, left, "events that were left")
 
 
+def expect_conflict_for_cancelled_key(recorded, weir):
+    """The changelog's break: these two steps used to be repeats."""
+    by_command, by_curl = (
+        step for step in recorded if "never -o json" in step["run"] or "Key: never" in step["run"]
+    )
+    by_command.update(status=10 if weir == CLI else 1, stdout=[])
+    by_curl.update(text="lines", stdout=["409 application/problem+json"])
+
+
 def check_session(folder, weir, program, founder=None):
     recorded = session.load(os.path.join(DATA, PREVIOUS, "session.json"))
     if weir == CLI:  # the changelog's upgrade step
         for step in recorded:
             step["run"] = step["run"].replace("weir serve -n", "weir serve --expire never -n")
+    if program == SERVER:
+        expect_conflict_for_cancelled_key(recorded, weir)
     server = Server(folder, start=False)
     if founder:
         recorded = [step for step in recorded if step["run"] != "weir cluster upgrade --yes"]

@@ -98,13 +98,31 @@ def a_key_sets_its_timers_once(folder):
 def a_repeated_key_warns_if_no_timer_waits(folder: str) -> None:
     server = Server(folder)
     command = ("produce", "-n", "/a", "-d", "x", "--key")
-    (timer,) = server.weir(*command, "k", *LATER).lines
+    server.weir(*command, "k", *LATER)
     expect("warning" not in server.weir(*command, "k", *LATER).stderr, "a false warning")
-    server.weir("timers", "cancel", timer)
-    expect_words(server.weir(*command, "k", *LATER).stderr, "was cancelled", "new key")
-    expect_equal(server.weir(*command, "k", *LATER, *JSON).json_lines()[0]["cancelled"], True)
     server.weir(*command, "plain")
     expect_words(server.weir(*command, "plain", *LATER).stderr, "not a waiting timer", "new key")
+
+
+@test
+def the_key_of_a_cancelled_timer_is_a_conflict(folder: str) -> None:
+    server = Server(folder)
+    command = ("produce", "-n", "/a", "-d", "x", *LATER, "--key", "k")
+    (timer,) = server.weir(*command).lines
+    move = [
+        {"namespace": "/a", "cancel": timer},
+        {"namespace": "/a", "delay": "2h", "events": [{"data": "y"}]},
+    ]
+    said = transact(server, move, "--key", "k", status=CONFLICT).stderr
+    expect_words(said, "nothing was stored or cancelled", "new key")
+    expect_equal([each["id"] for each in listed(server)], [timer])
+    for is_repeat in (False, True):
+        (moved,) = transact(server, move, "--key", "new", *JSON).json_lines()
+        expect_equal(moved["repeated"], is_repeat)
+    for options in ((), ("--quiet",)):
+        said = server.weir(*command, *options, status=CONFLICT).stderr
+        expect_words(said, timer, "was cancelled", "new key")
+    expect_equal([each["id"] for each in listed(server)], [moved["parts"][1]["timer"]])
 
 
 @test

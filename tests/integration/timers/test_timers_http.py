@@ -157,14 +157,15 @@ def a_key_counts_in_the_target(folder):
 
 
 @test
-def a_repeat_says_that_its_timer_was_cancelled(folder):
+def the_key_of_a_cancelled_timer_is_a_conflict(folder):
     server = Server(folder)
     timer = set_timer(server, "/a", headers=KEY)["timer"]
     expect("cancelled" not in set_timer(server, "/a", headers=KEY), "it waits")
     cancel(server, timer)
     for _ in range(2):
-        again = set_timer(server, "/a", "y", "delay=2h", KEY)
-        expect_equal((again["timer"], again["repeated"], again["cancelled"]), (timer, True, True))
+        problem = ask(server, "POST", "/events/a?delay=2h", "y", headers=KEY, status=409).json()
+        expect_equal(problem["type"], "urn:weir:exists")
+        expect_words(problem["detail"], "was cancelled", "new key")
         server.restart()
     expect_equal(waiting(server), [])
 
@@ -201,6 +202,17 @@ def a_repeated_transaction_tells_the_ids_of_its_timers(folder):
         server.restart()
     other = transact(server, [parts[0], timers_of("/b", "1h")], headers=KEY)
     expect_equal(other["parts"][1]["timer"], None, "the timer of another namespace")
+
+
+@test
+def a_job_that_runs_again_does_not_cancel_the_timer_of_its_first_run(folder: str) -> None:
+    """The order holds the key, not the timer, so the second transaction is a repeat."""
+    server = Server(folder)
+    order = {"namespace": "/order", "events": [{"data": "x"}]}
+    timer = transact(server, [order, timers_of("/a", "1h")], 201, KEY)["parts"][1]["timer"]
+    again = transact(server, [order, {"namespace": "/a", "cancel": timer}], 201, KEY)
+    expect_equal(again["repeated"], True)
+    expect_equal([each["id"] for each in waiting(server)], [timer])
 
 
 @test

@@ -85,7 +85,9 @@ void timers_check_answer(struct timer_book *book, uint32_t index, const struct r
     request->answered_at = book->world->schedule.now;
     request->position_ms = book->position_ms;
     if (reply->kind == REPLY_ERROR) {
-        request->answer = reply->error.code == WIRE_UNKNOWN_OUTCOME ? TIMER_UNKNOWN : TIMER_REFUSED;
+        request->answer = reply->error.code == WIRE_UNKNOWN_OUTCOME ? TIMER_UNKNOWN
+                          : reply->error.code == WIRE_EXISTS        ? TIMER_KEY_TAKEN
+                                                                    : TIMER_REFUSED;
         return;
     }
     const struct produce_verdict *verdict = &reply->numbered.verdict;
@@ -513,10 +515,47 @@ static void check_repeated_timers(const struct timer_book *book,
     }
 }
 
+static bool has_only_timers(const struct timer_request *request)
+{
+    for (uint32_t i = 0; i < request->parts_count; i++) {
+        if (request->parts[i].kind == PART_PLAIN) {
+            return false;
+        }
+    }
+    return true;
+}
+
+// `holder` is the event that has the key of the request.
+static void check_repeat_is_no_conflict(const struct timer_book *book,
+                                        const struct timer_request *request, uint32_t holder)
+{
+    if (!is_timer(book, holder)) {
+        return;
+    }
+    if (has_only_timers(request) && was_surely_cancelled(book, request, holder)) {
+        timer_book_complain(book, holder, "is cancelled, and a timer under its key is a repeat");
+    } else if (request->reuses_key && request->parts[0].first == holder &&
+               surely_waited(book, request, holder)) {
+        timer_book_complain(book, holder, "waits, and a cancel under its key is a repeat");
+    }
+}
+
+// Whether the event, if it has the request's key, is a reason for a conflict.
+static bool explains_conflict(const struct timer_book *book, const struct timer_request *request,
+                              uint32_t holder)
+{
+    if (request->reuses_key && request->parts[0].first == holder) {
+        return true;
+    }
+    return is_timer(book, holder) && has_only_timers(request) &&
+           had_ended(book, request, holder, false);
+}
+
 static void check_key(const struct timer_book *book, const struct timer_request *request)
 {
     uint32_t own = first_event_of(request);
     bool is_explained = request->answer != TIMER_REPEATED;
+    bool is_false_conflict = request->answer == TIMER_KEY_TAKEN;
     for (uint32_t i = 0; i < book->requests_count; i++) {
         uint32_t other = first_event_of(&book->requests[i]);
         if (book->requests[i].key != request->key || other == own ||
@@ -527,8 +566,12 @@ static void check_key(const struct timer_book *book, const struct timer_request 
             timer_book_complain(book, own, "is stored, although request %u has the same key", i);
         }
         if (request->answer == TIMER_REPEATED && is_named_by(book, other, request->told)) {
-            check_repeated_timers(book, request, &book->requests[i]);
+            check_repeat_is_no_conflict(book, request, other);
+            if (!request->reuses_key && !book->requests[i].reuses_key) {
+                check_repeated_timers(book, request, &book->requests[i]);
+            }
         }
+        is_false_conflict = is_false_conflict && !explains_conflict(book, request, other);
         is_explained = is_explained || (is_named_by(book, other, request->told) &&
                                         (has_stayed(book, book->events[other].id) ||
                                          is_lost_by_majority(book, book->events[other].id)));
@@ -536,6 +579,10 @@ static void check_key(const struct timer_book *book, const struct timer_request 
     if (!is_explained) {
         timer_book_complain(book, own, "is said to repeat %" PRIu64 ".%u, which lacks its key",
                             request->told.counter, request->told.actor);
+    } else if (is_false_conflict) {
+        timer_book_complain(book, own, "gets a conflict, although it is new or a true repeat");
+    } else if (request->answer == TIMER_KEY_TAKEN) {
+        world_note(book->world, RARE_TIMER_KEY_TAKEN);
     } else if (request->answer == TIMER_REPEATED) {
         world_note(book->world, RARE_TIMER_REPEATED);
     }

@@ -42,6 +42,7 @@ uint32_t timer_book_add(struct timer_book *book, const struct timer_request *req
     struct timer_request *added = &book->requests[book->requests_count];
     *added = (struct timer_request){.parts_count = request->parts_count,
                                     .key = request->key,
+                                    .reuses_key = request->reuses_key,
                                     .sent_at = book->world->schedule.now};
     for (uint32_t i = 0; i < request->parts_count; i++) {
         struct timer_part *part = &added->parts[i];

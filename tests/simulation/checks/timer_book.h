@@ -40,12 +40,13 @@ struct timer_part {
     uint64_t remarks; // PART_TIMER
 };
 
-enum timer_answer { TIMER_UNKNOWN, TIMER_STORED, TIMER_REPEATED, TIMER_REFUSED };
+enum timer_answer { TIMER_UNKNOWN, TIMER_STORED, TIMER_REPEATED, TIMER_REFUSED, TIMER_KEY_TAKEN };
 
 struct timer_request {
     struct timer_part parts[TIMER_PARTS_MAX];
     uint32_t parts_count;
     uint32_t key;     // the attempts with one key have the same parts, but events of their own
+    bool reuses_key;  // other parts: it cancels the timer that has the key, and sets another
     bool is_of_probe; // nobody cancels its timer
     struct instant sent_at;
     struct instant answered_at;

@@ -256,7 +256,7 @@ static void take_answer(struct call *call, const struct reply *reply)
     timers_check_answer(book, call->request, reply);
     world_trace(client->world, "timer answer", call->request, request->answer,
                 request->told.counter);
-    if (reply->kind == REPLY_ERROR) {
+    if (reply->kind == REPLY_ERROR && request->answer != TIMER_KEY_TAKEN) {
         client->retry = call->request;
     }
     for (uint32_t i = 0; request->answer == TIMER_STORED && i < request->parts_count; i++) {
@@ -336,6 +336,21 @@ static void on_closed(struct plain_client *plain)
 
 static const struct plain_client_ops OPS = {.take = on_reply, .closed = on_closed};
 
+// Moves the request's first timer under its own key, if it has set one. Otherwise repeats it.
+static struct timer_request reuse_key(const struct timer_request *request)
+{
+    const struct timer_part *set = &request->parts[0];
+    if (request->answer != TIMER_STORED || set->kind != PART_TIMER) {
+        return *request;
+    }
+    return (struct timer_request){
+        .parts = {{.kind = PART_CANCEL, .name = set->name, .first = set->first}, *set},
+        .parts_count = 2,
+        .key = request->key,
+        .reuses_key = true,
+    };
+}
+
 static void send_one(struct timer_client *client)
 {
     const struct timer_book *book = &client->world->timers;
@@ -346,7 +361,8 @@ static void send_one(struct timer_client *client)
         repeated = count - 1 - below(client, count > RECENT && chance(client, 60) ? RECENT : count);
     }
     if (repeated != UINT32_MAX && book->requests[repeated].key != NO_TIMER_KEY) {
-        send_request(client, book->requests[repeated]);
+        const struct timer_request *request = &book->requests[repeated];
+        send_request(client, repeated % 4 == 0 ? reuse_key(request) : *request);
     } else if (chance(client, 12)) {
         const char *pattern = PATTERNS[below(client, sizeof PATTERNS / sizeof *PATTERNS)];
         begin_list(client, below(client, client->world->machines_count), pattern);

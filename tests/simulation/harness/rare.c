@@ -90,6 +90,7 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_TIMER_CANCELLED] = "a cancel comes in time",
     [RARE_CANCEL_TOO_LATE] = "a cancel comes after the firing",
     [RARE_TIMER_REPEATED] = "a retry finds a timer by its key",
+    [RARE_TIMER_KEY_TAKEN] = "the key of a timer is a conflict",
     [RARE_TIMER_ERASED] = "a waiting timer is erased",
     [RARE_TIMER_SWEPT] = "a fired or cancelled timer is swept",
     [RARE_TIMER_NOTE_SWEPT] = "a CANCEL or FIRED is swept",

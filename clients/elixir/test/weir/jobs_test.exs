@@ -81,13 +81,12 @@ defmodule Weir.JobsTest do
     assert first =~ "t1" and second =~ "t2"
   end
 
-  test "the repeat of a cancelled timer says so, and warns", %{namespace: namespace} do
+  test "the key of a cancelled timer is a conflict", %{namespace: namespace} do
     set = fn -> Weir.produce(@client, namespace, "x", delay: @hour, key: "k") end
     {:ok, %{timer: timer, cancelled: false}} = set.()
     assert warnings(fn -> {:ok, %{cancelled: false}} = set.() end) == []
     assert warnings(fn -> Weir.transact(@client, [{:cancel, namespace, timer}]) end) == []
-    assert [warning] = warnings(fn -> {:ok, %{cancelled: true}} = set.() end)
-    assert warning =~ timer
+    assert {:error, %Weir.Error{reason: :conflict}} = set.()
   end
 
   test "a repeated transaction names its timer, and warns if that is cancelled", context do

@@ -70,7 +70,7 @@ async fn only_a_repeated_timer_that_is_cancelled_warns() -> Outcome {
 
 #[tokio::test]
 #[ignore = "needs an empty node at WEIR_URL"]
-async fn the_repeat_of_a_cancelled_timer_says_so_and_warns() -> Outcome {
+async fn the_key_of_a_cancelled_timer_is_a_conflict() -> Outcome {
     let client = client();
     let set = || client.produce("/cancelled", "x").delay(HOUR).key("k");
     take_warnings();
@@ -78,8 +78,7 @@ async fn the_repeat_of_a_cancelled_timer_says_so_and_warns() -> Outcome {
     assert!(!set().await?.cancelled);
     client.transact([Part::cancel("/cancelled", &timer)]).await?;
     assert_eq!(take_warnings(), [""; 0]);
-    assert!(set().await?.cancelled);
-    assert!(matches!(&take_warnings()[..], [only] if only.contains(&timer)));
+    assert_eq!(set().await.unwrap_err().code(), Some("exists"));
     Ok(())
 }
 

@@ -327,6 +327,35 @@ START_TEST(a_repeat_finds_its_timer_also_if_both_attempts_arrive_together)
 }
 END_TEST
 
+static enum wire_error error_of_keyed(struct leader_fixture *fixture, const struct step *parts,
+                                      size_t count)
+{
+    struct transaction transaction;
+    submit(fixture, &transaction, "key", parts, count);
+    fixture_settle(fixture);
+    ck_assert(transaction.request.error || transaction.request.verdict.outcome == OUTCOME_REPEATED);
+    return transaction.request.error;
+}
+
+START_TEST(the_key_of_a_timer_is_a_conflict_for_its_cancel_and_for_its_replacement)
+{
+    struct leader_fixture *fixture = begin();
+    const struct step timer = timer_at("/a", 2000);
+    struct transaction first;
+    submit(fixture, &first, "key", &timer, 1);
+    fixture_settle(fixture);
+    const struct step move[] = {cancel_of(first.request.verdict.first), timer};
+    ck_assert_int_eq(error_of_keyed(fixture, move, 2), WIRE_EXISTS);
+    ck_assert_int_eq(error_of_keyed(fixture, &timer, 1), 0);
+    ck_assert(cancel(fixture, move[0]));
+    ck_assert_int_eq(error_of_keyed(fixture, &timer, 1), WIRE_EXISTS);
+    ck_assert_int_eq(error_of_keyed(fixture, move, 2), WIRE_EXISTS);
+    pass_time(fixture, 3000);
+    assert_events(fixture, "");
+    fixture_free(fixture);
+}
+END_TEST
+
 START_TEST(a_raise_of_over_a_minute_and_a_doubted_clock_are_remarked)
 {
     struct leader_fixture *fixture = begin();
@@ -635,6 +664,7 @@ int main(void)
     suite_add(suite, a_target_with_plain_events_refuses_a_numbered_timer_but_not_its_firing);
     suite_add(suite, a_repeat_gets_the_first_timer_and_the_outcomes_of_its_cancels);
     suite_add(suite, a_repeat_finds_its_timer_also_if_both_attempts_arrive_together);
+    suite_add(suite, the_key_of_a_timer_is_a_conflict_for_its_cancel_and_for_its_replacement);
     suite_add(suite, a_raise_of_over_a_minute_and_a_doubted_clock_are_remarked);
     suite_add(suite, a_timer_is_never_set_below_the_running_cycle_or_the_position);
     suite_add(suite, a_cycle_waits_until_the_log_holds_the_newest_timer);
