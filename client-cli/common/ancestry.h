@@ -29,7 +29,7 @@ int ancestry_open(const struct cli *cli, const struct weir_options *options, int
                   struct saved_position saved, struct weir **weir_out,
                   struct ancestry *out) MUST_CHECK;
 
-// What follows RESUME_RESTORED_WITH_LOSS. All but the last fail, with different advice.
+// The reaction to RESUME_RESTORED_WITH_LOSS. All but the last fail, with different advice.
 enum on_loss { ON_LOSS_FAIL, ON_LOSS_ADVISE_START, ON_LOSS_ADVISE_OPTION, ON_LOSS_CONTINUE };
 
 // Prints the verdict on the cursor of an option or a file, unless it is RESUME_GO. Returns 0 if the

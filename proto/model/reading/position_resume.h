@@ -9,7 +9,7 @@
 #include "proto/base/limits.h"
 #include "proto/model/cluster/uuid.h"
 
-// What a node tells about its cluster when a client connects. All texts are borrowed.
+// A cluster and its ancestors, as a node describes them in HELLO. All texts are borrowed.
 struct lineage {
     const char *cluster;                      // its uuid; zero if it has not joined one
     const char *formers[FORMER_CLUSTERS_MAX]; // the clusters that it was restored from
