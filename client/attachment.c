@@ -114,6 +114,18 @@ void attachment_free(struct attachment *attachment)
     }
 }
 
+static bool has_filter(const struct attachment *attachment)
+{
+    const struct subscription_definition *wanted = &attachment->definition.wanted;
+    return wanted->entries_count > 0 || wanted->attributes_count > 0;
+}
+
+bool attachment_lacks_filter(const struct attachment *attachment)
+{
+    return attachment->creates && event_id_is_none(attachment->generation) &&
+           !has_filter(attachment);
+}
+
 int attachment_begin(struct attachment *attachment, struct core *core, uint64_t tag,
                      uint64_t *core_id_out)
 {
@@ -124,7 +136,7 @@ int attachment_begin(struct attachment *attachment, struct core *core, uint64_t 
                    .in_flight = attachment->in_flight,
                    .credit_bytes = attachment->credit_bytes,
                    .heartbeat_ms = attachment->heartbeat_ms,
-                   .create = attachment->creates && is_first,
+                   .create = attachment->creates && is_first && has_filter(attachment),
                    .start = attachment->definition.start,
                    .definition = attachment->definition.wanted},
     };

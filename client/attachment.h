@@ -48,6 +48,10 @@ int attachment_new(const struct weir_attach_options *options, struct standing *s
                    struct attachment **attachment_out, struct reason *reason) MUST_CHECK;
 void attachment_free(struct attachment *attachment);
 
+// Whether only the lack of a filter keeps it from creating its subscription. Otherwise a mistyped
+// name would get the whole log.
+bool attachment_lacks_filter(const struct attachment *attachment);
+
 // Asks a core for it. ERR_MEMORY, or the core's error.
 int attachment_begin(struct attachment *attachment, struct core *core, uint64_t tag,
                      uint64_t *core_id_out) MUST_CHECK;

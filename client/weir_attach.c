@@ -352,6 +352,13 @@ static void on_refused(struct weir *weir, struct standing *standing, const struc
         weir_check_leaving(weir);
     } else if (attachment_retries(attachment, (enum wire_error)reply->error.code, weir->now)) {
         weir->retry_at = instant_earlier(weir->retry_at, attachment->retry_at);
+    } else if (err == ERR_NOT_FOUND && attachment_lacks_filter(attachment)) {
+        struct reason why;
+        reason_set(&why, 0,
+                   "there is no subscription %s: check the name, or create it with a filter, such "
+                   "as the pattern '**' for all events (in the command: -n '**')",
+                   attachment->name);
+        end(weir, standing, WEIR_END_ERROR, err, bytes_of_text(why.text));
     } else {
         end(weir, standing, WEIR_END_ERROR, err, reply->error.text);
         standing->end.detail = (enum weir_detail)reply->error.detail;

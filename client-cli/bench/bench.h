@@ -77,3 +77,13 @@ struct instant bench_due(const struct bench_options *options, struct instant sta
 enum { STAMP_LENGTH = 24 };
 int bench_events_send_stamped(struct bench_events *events, struct weir *weir, uint64_t run,
                               uint64_t number, struct instant due) MUST_CHECK;
+
+// An attachment creates its subscription only if it has a filter.
+static inline void bench_default_to_all(struct weir_definition *definition)
+{
+    static const char *const ALL[] = {"**"};
+    if (definition->patterns_count == 0) {
+        definition->patterns = ALL;
+        definition->patterns_count = 1;
+    }
+}

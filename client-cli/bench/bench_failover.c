@@ -146,6 +146,7 @@ static int attach(struct failover_bench *bench)
         .patterns_count = bench->options->patterns.count,
         .start = WEIR_START_END,
     };
+    bench_default_to_all(&definition);
     struct weir_attach_options options = {
         .size = sizeof options,
         .name = bench->name,

@@ -116,6 +116,7 @@ static int attach(struct latency_bench *bench, struct bench_connection *connecti
         .patterns_count = subscribe->patterns_count,
         .start = subscribe->start,
     };
+    bench_default_to_all(&definition);
     char name[NAME_LENGTH];
     name_of(bench, connection->index, name);
     struct weir_attach_options options = {

@@ -144,6 +144,7 @@ static int attach_and_consume(struct subscription_bench *bench)
         .patterns_count = bench->options->patterns.count,
         .queue = IN_FLIGHT,
     };
+    bench_default_to_all(&definition);
     struct weir_attach_options attach = {
         .size = sizeof attach,
         .name = bench->name,

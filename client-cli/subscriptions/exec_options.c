@@ -97,7 +97,7 @@ static const struct option_choice trial_choices[] = {{"watch", TRIAL_WATCH},
 
 static const struct option_row rows[] = {
     {"subscription", 0, "NAME", NULL,
-     "The durable subscription to take events from; created if it does not exist",
+     "The durable subscription to take events from; with -n, created if need be",
      AS_TEXT(struct exec_options, subscription), .complete = COMPLETE_SUBSCRIPTION,
      .is_usual = true},
     {"no-create", 0, NULL, NULL, "Fail if the subscription does not exist",

@@ -51,34 +51,6 @@ int group_member_open(struct group_member *member, const struct cli *cli, int si
     return definition_open_node(&woken, &client, options->name, &member->weir, NULL);
 }
 
-static void say_other_events(const struct group_member *member, const char *verb,
-                             const char *option)
-{
-    cli_say("subscription \"%s\" already exists, and %s events outside this %s: choose "
-            "another name, or use the filter that `weir subscriptions show %s' shows",
-            member->name, verb, option, member->name);
-}
-
-// A refusal before the attach costs no job an attempt. Returns 0 or the exit status.
-static int take_filter(struct group_member *member, const struct weir_definition *asked)
-{
-    struct reason reason = {0};
-    int err = own_filter_init(&member->filter, asked, &reason);
-    if (err) {
-        return cli_fail(err, reason.text[0] != '\0' ? reason.text : err_text(err));
-    }
-    if (own_filter_is_empty(&member->filter)) {
-        return 0;
-    }
-    // If this node is not ready, the attachment waits, and only its events are checked.
-    const struct weir_definition *actual = definition_peek(member->weir, member->name);
-    const char *option = actual ? own_filter_check_subscription(&member->filter, actual) : NULL;
-    if (option) {
-        say_other_events(member, "may have", option);
-    }
-    return option ? STATUS_FAILURE : 0;
-}
-
 bool group_member_accepts(struct group_member *member, uint64_t place,
                           const struct weir_event *event)
 {
@@ -87,7 +59,9 @@ bool group_member_accepts(struct group_member *member, uint64_t place,
         return true;
     }
     if (!member->has_met_other_event) {
-        say_other_events(member, "has", option);
+        cli_say("subscription \"%s\" already exists, and has events outside this %s: choose "
+                "another name, or use the filter that `weir subscriptions show %s' shows",
+                member->name, option, member->name);
     }
     member->has_met_other_event = true;
     group_member_unread(member, place, event->id);
@@ -98,9 +72,10 @@ int group_member_attach(struct group_member *member, const struct weir_attach_op
 {
     assert(member->places_count < GROUP_MEMBER_PLACES_MAX);
     if (options->definition && own_filter_is_empty(&member->filter)) {
-        int status = take_filter(member, options->definition);
-        if (status != 0) {
-            return status;
+        struct reason reason = {0};
+        int err = own_filter_init(&member->filter, options->definition, &reason);
+        if (err) {
+            return cli_fail(err, reason.text[0] != '\0' ? reason.text : err_text(err));
         }
     }
     if (member->places_count == 0) {

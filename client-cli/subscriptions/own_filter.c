@@ -1,14 +1,9 @@
-// It is hard to prove that some patterns cover another one, but a single name proves the opposite.
-// So a subscription is judged by a few examples of its names. --not-before does not count, because
-// a relative time differs in each run.
-
 #include "client-cli/subscriptions/own_filter.h"
 
 #include <string.h>
 
 #include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
-#include "proto/model/events/namespace.h"
 
 static const char OPTION_NAMESPACE[] = "--namespace";
 static const char OPTION_ATTRIBUTE[] = "--attr";
@@ -66,8 +61,6 @@ const char *own_filter_check_event(const struct own_filter *filter, const struct
                : OPTION_ATTRIBUTE;
 }
 
-// --- Judging a subscription --------------------------------------------------------------------
-
 struct bytes own_filter_example(const char *pattern, char filler,
                                 char name[static NAMESPACE_BYTES_MAX])
 {
@@ -94,88 +87,4 @@ struct bytes own_filter_example(const char *pattern, char filler,
         name[length++] = next;
     }
     return bytes_of(name, length);
-}
-
-// Braces are literal, but were probably meant as alternatives, so they give no likely name.
-static bool has_other_name(const struct own_filter *filter, const char *pattern)
-{
-    struct glob *glob;
-    struct reason reason;
-    if (strchr(pattern, '{') || glob_compile(bytes_of_text(pattern), &glob, &reason) != 0) {
-        return false;
-    }
-    bool has_other = false;
-    for (const char *filler = "x0"; *filler != '\0' && !has_other; filler++) {
-        char text[NAMESPACE_BYTES_MAX];
-        const struct bytes name = own_filter_example(pattern, *filler, text);
-        has_other = namespace_validate(name, &reason) == 0 && glob_matches(glob, name) &&
-                    !takes_name(filter, name);
-    }
-    glob_free(glob);
-    return has_other;
-}
-
-static bool has_other_namespace(const struct own_filter *filter,
-                                const struct weir_definition *subscription)
-{
-    bool takes_all = subscription->patterns_count + subscription->names_count == 0;
-    bool has_other = takes_all && has_other_name(filter, "**");
-    for (size_t i = 0; i < subscription->patterns_count && !has_other; i++) {
-        has_other = has_other_name(filter, subscription->patterns[i]);
-    }
-    for (size_t i = 0; i < subscription->names_count && !has_other; i++) {
-        has_other = !takes_name(filter, bytes_of_text(subscription->names[i]));
-    }
-    return has_other;
-}
-
-// Whether the value meets the match, or another alternative for its name.
-static bool takes_value(const struct own_filter *filter, const struct attribute_match *own,
-                        struct bytes value)
-{
-    for (uint32_t i = 0; own->is_any && i < filter->matches_count; i++) {
-        const struct attribute_match *other = &filter->matches[i];
-        if (other->is_any && bytes_equal(other->name, own->name) &&
-            bytes_equal(other->value, value)) {
-            return true;
-        }
-    }
-    return bytes_equal(own->value, value);
-}
-
-// Whether every event of the subscription meets the match.
-static bool is_certain(const struct own_filter *filter, const struct attribute_match *own,
-                       const struct weir_definition *subscription)
-{
-    struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
-    uint32_t count = matches_of_definition(subscription, matches);
-    bool has_alternatives = false;
-    bool takes_alternatives = true;
-    for (uint32_t i = 0; i < count; i++) {
-        if (!bytes_equal(matches[i].name, own->name)) {
-            continue;
-        }
-        bool is_taken = takes_value(filter, own, matches[i].value);
-        if (matches[i].is_any) {
-            has_alternatives = true;
-            takes_alternatives &= is_taken;
-        } else if (is_taken) {
-            return true;
-        }
-    }
-    return has_alternatives && takes_alternatives;
-}
-
-const char *own_filter_check_subscription(const struct own_filter *filter,
-                                          const struct weir_definition *subscription)
-{
-    if (has_other_namespace(filter, subscription)) {
-        return OPTION_NAMESPACE;
-    }
-    for (uint32_t i = 0; i < filter->matches_count; i++) {
-        if (!is_certain(filter, &filter->matches[i], subscription)) {
-            return filter->matches[i].is_any ? OPTION_ANY_ATTRIBUTE : OPTION_ATTRIBUTE;
-        }
-    }
-    return NULL;
 }

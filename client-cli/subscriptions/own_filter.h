@@ -1,4 +1,4 @@
-// A consumer's own -n, --attr and --attr-any. An existing subscription keeps its filter, so it may
+// A consumer's own -n, --attr and --attr-any. A subscription that was replaced meanwhile may
 // have other events, and these are the jobs of other workers.
 #pragma once
 
@@ -31,7 +31,3 @@ const char *own_filter_check_event(const struct own_filter *filter, const struct
 // result need not match.
 struct bytes own_filter_example(const char *pattern, char filler,
                                 char name[static NAMESPACE_BYTES_MAX]);
-
-// Returns an option that some possible event of the subscription certainly does not match, or NULL.
-const char *own_filter_check_subscription(const struct own_filter *filter,
-                                          const struct weir_definition *subscription);

@@ -31,7 +31,7 @@ static const struct option_choice ack_choices[] = {{"auto", false}, {"manual", t
 static const struct option_row rows[] = {
     {"subscription", 0, "NAME", &durable_group,
      "Continue where subscription NAME left off. Share its events with its other consumers. "
-     "Created if it does not exist. Waits for new events",
+     "With -n, it is created if need be. Waits for new events",
      AS_TEXT(struct subscription_options, name), .complete = COMPLETE_SUBSCRIPTION,
      .is_usual = true},
     {"stop-when-empty", 0, NULL, &durable_group,

@@ -87,8 +87,10 @@ enum weir_ack_mode {
 struct weir_attach_options {
     size_t size;
     const char *name; // 1 to 200 bytes of UTF-8; no '/', control characters or leading dot
-    const struct weir_definition *definition; // creates it if it does not exist; NULL: it must
-                                              // exist
+    // A definition with a filter (patterns, names or attributes) creates the subscription if it
+    // does not exist. Without one, or with NULL, it must exist. The pattern "**" selects all
+    // events.
+    const struct weir_definition *definition;
     uint32_t in_flight;    // maximum number of events not yet acknowledged; 0: 100; at most 16,384
     uint64_t credit_bytes; // 0: 4 MiB; at most 1 GiB
     uint32_t heartbeat_ms; // send a mark whenever nothing was sent for this long; 0: no marks
@@ -140,9 +142,10 @@ struct weir_acked {
 // never 0, but weir_cursor does not accept it. The notices of an attachment are ATTACHED, EVENT,
 // MARK (CAUGHT_UP, HEARTBEAT, MOVED, GONE), ACKED and END.
 //
-// The attachment ends with WEIR_ERR_NOT_FOUND (the subscription does not exist, and no definition
-// was given), WEIR_ERR_BUSY (it has its maximum number of programs), WEIR_ERR_DENIED (the node
-// cannot create it now), WEIR_ERR_TIMEOUT, WEIR_ERR_INVALID or WEIR_ERR_UNSUPPORTED; with
+// The attachment ends with WEIR_ERR_NOT_FOUND (the subscription does not exist, and no filter
+// was given), WEIR_ERR_INVALID (it exists with another filter, or the request is wrong),
+// WEIR_ERR_BUSY (it has its maximum number of programs), WEIR_ERR_DENIED (the node
+// cannot create it now), WEIR_ERR_TIMEOUT or WEIR_ERR_UNSUPPORTED; with
 // WEIR_END_DELETED; or with WEIR_END_STOPPED. If it was attached before and the next node refuses
 // it with NOT_FOUND or BUSY, the library keeps trying for 10 s: that node may know less, or may
 // still count the program's lost connection.

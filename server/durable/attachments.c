@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "server/durable/attachments_state.h"
+#include "server/durable/filter_difference.h"
 #include "server/durable/handover.h"
 
 int attachments_new(struct service *service, struct groups *groups,
@@ -364,6 +365,29 @@ static void take_kept_acks(struct attachment *attachment)
 
 // --- Attaching ---------------------------------------------------------------------------------
 
+// A consumer that names another filter than its subscription has would finish the jobs of other
+// workers, or wait for events that never come.
+static enum wire_error check_filter(const struct attachment *attachment, struct reason *reason)
+{
+    const struct request_attach *attach = &attachment->request->request.attach;
+    const struct durable *durable = durable_find(attachment->attachments->groups, attach->name);
+    if (!attach->create || attachment->has_begun || attachment->is_created || !durable ||
+        event_id_is_none(subscription_fold_generation(durable->fold))) {
+        return 0;
+    }
+    struct subscription_definition actual;
+    subscription_fold_definition(durable->fold, &actual);
+    const char *part = filter_difference(&attach->definition, &actual);
+    if (!part) {
+        return 0;
+    }
+    reason_set(reason, 0,
+               "subscription %.*s already exists with other %s: choose another name, or give the "
+               "filter that `weir subscriptions show' shows, or none",
+               (int)attach->name.length, (const char *)attach->name.data, part);
+    return WIRE_INVALID_ARGUMENT;
+}
+
 // Of the position, for a client that is told for the first time. Empty without memory.
 static struct buffer position_cursor(const struct attachment *attachment)
 {
@@ -386,6 +410,9 @@ static void attach_here(struct attachment *attachment)
     struct reason reason = {0};
     enum wire_error denied =
         check_request(attachment->attachments, attach->name, attach->rights, NULL, &reason);
+    if (!denied) {
+        denied = check_filter(attachment, &reason);
+    }
     if (denied) {
         attachment_refused(attachment, (struct denial){denied, reason.text});
         return;
@@ -451,6 +478,9 @@ void attachment_place(struct attachment *attachment)
                                           creates ? &attach->definition : NULL, &reason);
     if (!wrong) {
         wrong = check_consumer(attachment->attachments, attach->name, attach->rights, &reason);
+    }
+    if (!wrong) {
+        wrong = check_filter(attachment, &reason);
     }
     struct peer_forwards *peer =
         attachment->recipient.consumer

@@ -124,7 +124,7 @@ def a_tail_ends_when_its_token_is_removed(folder):
     tokens = [add(server, name, *ORDERS) for name in "abc"]
     tail = ("consume", "--tail", "--output", "raw")
     tails = [server.weir_start(*tail, env=token) for token in tokens]
-    tails.append(server.weir_start(*tail, "--subscription", "mail", env=tokens[1]))
+    tails.append(server.weir_start(*tail, "--subscription=mail", "-n/orders/**", env=tokens[1]))
     for process in tails[:3]:
         process.stdout.wait_line("paid")
     server.weir("access", "remove", "a")

@@ -74,7 +74,7 @@ def a_reader_reads_but_uses_no_durable_subscription(folder: str) -> None:
 def a_consumer_ends_when_its_token_may_only_read(folder: str) -> None:
     server = Server(folder)
     env = {"WEIR_TOKEN": add_token(server, "page", "--consume", "/jobs/**")}
-    consumer = server.weir_start("consume", "--subscription", "mail", env=env)
+    consumer = server.weir_start("consume", "--subscription", "mail", "-n/jobs/**", env=env)
     consumer.stderr.wait_line("created")
     server.weir("access", "change", "page", "--read", "/jobs/**")
     expect(consumer.wait(30) != 0, "the consumer's exit status")

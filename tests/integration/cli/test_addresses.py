@@ -123,7 +123,7 @@ def one_node_is_asked_and_it_is_the_first_that_answers(folder):
             for result in asked:
                 chosen = next(host for host in hosts if host != nobody)
                 expect(f"connected to {chosen}\n" in result.stderr, "who answered", result)
-        for words in ("produce -n /a -d x", "consume", "consume --subscription s -l 1 -q"):
+        for words in ("produce -n /a -d x", "consume", "consume --subscription s -n** -l1 -q"):
             result = run_weir("-H", f"{nobody},{first}", *words.split())
             expect("connect" not in result.stderr, f"weir {words} names the dead node", result)
         result = run_weir("-H", nobody, "-H", nobody, "ping", status=NO_CONNECTION)

@@ -22,6 +22,8 @@ def show(server, name):
 
 def work_off(server, name, *options, **more):
     words = ("consume", "--subscription", name, "--output", "raw", "--stop-when-empty")
+    is_new = server.weir("subscriptions", "show", name, status=None).status != 0
+    options += ("-n**",) if is_new and "-n" not in options else ()
     return server.weir(*words, *options, **more)
 
 
@@ -51,7 +53,7 @@ def commands_work_off_what_is_there_with_all_attempts(folder):
     server.produce("/a", "good", "twice", "bad", "good")
     words = ("--attempts", "3", "--retry-delay", "10ms", "-j", "2", "--stop-when-empty")
     command = 'read -r x; echo "$x $WEIR_ATTEMPT"; [ $x = good ] || [ $x$WEIR_ATTEMPT = twice2 ]'
-    run = server.weir("exec", "--subscription", "s", *words, "--", "sh", "-c", command)
+    run = server.weir("exec", "--subscription", "s", "-n**", *words, "--", "sh", "-c", command)
     expected = ["bad 1", "bad 2", "bad 3", "good 1", "good 1", "twice 1", "twice 2"]
     expect_equal(sorted(run.lines), expected, "commands")
     expect_equal(show(server, "s")["lag_events"], 0, "what is left")
@@ -64,7 +66,7 @@ def commands_work_off_what_is_there_with_all_attempts(folder):
 def what_others_have_in_flight_is_waited_for(folder):
     server = Server(folder)
     server.produce("/a", "a")
-    words = ("consume", "--subscription", "s", "--output", "json", "--ack", "manual")
+    words = ("consume", "--subscription", "s", "-n**", "--output", "json", "--ack", "manual")
     other = server.weir_start(*words, stdin=subprocess.PIPE)
     event = json.loads(other.stdout.wait_lines(1)[0])["id"]
     process = server.weir_start("consume", "--subscription", "s", "--stop-when-empty")
@@ -100,8 +102,8 @@ def a_pattern_that_is_not_in_force_is_always_named(folder):
         command = ("--", "cat") if words[0] == "exec" else ()
         for _ in range(10):
             options = ("--subscription", "s", "-n", "/a", "-n", "none/*", "--stop-when-empty")
-            run = server.weir(*words, *options, *command)
-            expect("a different --namespace" in run.stderr, "it is not said", run)
+            run = server.weir(*words, *options, *command, status=1)
+            expect("with other patterns" in run.stderr, "it is not said", run)
     server.stop()
 
 
@@ -109,7 +111,7 @@ def a_pattern_that_is_not_in_force_is_always_named(folder):
 def the_last_attempt_says_where_the_event_goes(folder):
     server = Server(folder)
     server.produce("/a", "x")
-    words = ("--subscription", "s", "--attempts", "2", "--retry-delay", "0s", "--stop-when-empty")
+    words = ("--subscription=s", "-n**", "--attempts=2", "--retry-delay", "0s", "--stop-when-empty")
     first, last = server.weir("exec", "-q", *words, "false").stderr.splitlines()
     expect(first.endswith("attempt 1 of 2: exit status 1"), "the first attempt", first)
     expect("attempt 2 of 2: " in last and last.endswith("in /$weir/parked/s"), "the last", last)
@@ -129,7 +131,7 @@ def a_command_that_cannot_be_run_costs_no_attempt(folder):
         with open(os.path.join(folder, name), "w", encoding="ascii", newline="") as file:
             file.write(text)
         os.chmod(file.name, 0o644 if name == "plain" else 0o755)
-    words = ("exec", "-q", "--subscription", "s", "--attempts", "1", "--stop-when-empty", "--")
+    words = ("exec", "-q", "--subscription", "s", "-n**", "--attempts=1", "--stop-when-empty", "--")
     for command, why in (
         (f"{folder}/none", "No such file"),
         ("weir-no-such-command", "no such command in PATH"),
@@ -282,7 +284,7 @@ def a_replay_that_is_stopped_goes_on_later(folder):
     server = Server(folder)
     lines = [str(i) for i in range(300)]
     server.produce_lines("/a", lines)
-    words = ("exec", "--subscription", "s", "--attempts", "1", "-j", "8", "--stop-when-empty")
+    words = ("exec", "--subscription", "s", "-n**", "--attempts=1", "-j", "8", "--stop-when-empty")
     server.weir(*words, "--", "false", seconds=60)
     for number in (signal.SIGTERM, signal.SIGKILL):
         before = len(server.events("-n", "/a"))

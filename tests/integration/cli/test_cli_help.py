@@ -187,8 +187,8 @@ def a_cursor_from_http_works_only_in_its_cluster(folder: str) -> None:
         "consume -o raw --from {}",
         "consume -o raw -s {0} --after {0} --linearizable",
         "last 1 -o raw --after {}",
-        "consume -o raw --subscription c -l 1 --from {}",
-        "exec --subscription e -l 1 --from {} -- cat",
+        "consume -o raw --subscription c -n** -l 1 --from {}",
+        "exec --subscription e -n** -l 1 --from {} -- cat",
     ):
         words = line.format(cursor).split()
         expect_equal(server.weir(*words).stdout.strip(), "new", line)

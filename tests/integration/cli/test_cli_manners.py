@@ -39,7 +39,8 @@ def shell(server, line, program="sh", env=None):
 def commands(event):
     """Each that prints something, with an event to print."""
     return (
-        "consume", "consume --output json", "consume --subscription s -l 1", "last", f"get {event}",
+        "consume", "consume --output json", "consume --subscription s -n** -l 1", "last",
+        f"get {event}",
         "namespaces", "subscriptions list", "subscriptions reset s --from beginning",
         "subscriptions replay s", "status", "cluster status", "cluster verify", "ping",
         "completion bash", "help", "consume --help", "--version",
@@ -99,7 +100,7 @@ def a_reader_who_goes_ends_a_tail_on_a_quiet_day(folder):
     for words, status in (
         ("consume -t --output raw", OK),
         ("consume -t --output raw --order stable", OK),
-        ("consume --subscription s --output raw", FAILED),
+        ("consume --subscription s -n** --output raw", FAILED),
     ):
         process = server.weir_start(*words.split())
         process.stdout.wait_lines(1)
@@ -127,10 +128,10 @@ def quiet_is_quiet(folder):
     server = Server(folder)
     server.produce("/a", "x")
     for words in (
-        "-q consume --subscription s -l 1",
+        "-q consume --subscription s -n** -l 1",
         "consume -q --subscription t -n /a -l 1",
         "consume -q --subscription v -n /b --stop-when-empty",
-        "exec --quiet --subscription u -l 1 -- true",
+        "exec --quiet --subscription u -n** -l 1 -- true",
         "-q subscriptions replay s",
         "-q ping",
     ):
@@ -300,7 +301,7 @@ def a_dead_node_does_not_hold_up_the_shell(folder):
 def signals_that_were_ignored_stay_so(folder):
     """Under nohup, and in the background of a script."""
     server = Server(folder)
-    for words in (("consume", "-t", "--output", "raw"), ("exec", "--subscription", "s", "cat")):
+    for words in (("consume", "-t", "-o", "raw"), ("exec", "--subscription=s", "-n**", "cat")):
         ignoring = ("sh", "-c", "trap '' HUP INT; exec \"$@\"", "sh")
         process = Process([CLI, *words], env=server.client_env(), prefix=ignoring)
         server.produce("/a", "1")
@@ -342,7 +343,7 @@ def start_as_process_1(server, *words):
 def process_1_ends_when_it_is_told(folder):
     server = Server(folder)
     server.produce("/a", "x")
-    for words in ("consume -t --output raw", "consume --subscription s --output raw"):
+    for words in ("consume -t --output raw", "consume --subscription s -n** --output raw"):
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             process, pid = start_as_process_1(server, *words.split())
             server.produce("/a", "x")
@@ -358,7 +359,7 @@ def process_1_buries_what_its_commands_leave_behind(folder):
     left = "for i in 1 2 3; do (sh -c 'exec 2>&-; read -r x < go' > ended &) ; done; echo started"
     os.mkfifo(os.path.join(folder, "go"))
     server.produce("/a", "x")
-    words = ("exec", "--subscription", "s", "--", "sh", "-c", f"cd {folder}; {left}")
+    words = ("exec", "--subscription", "s", "-n**", "--", "sh", "-c", f"cd {folder}; {left}")
     process, pid = start_as_process_1(server, *words)
     process.stdout.wait_line("started")
     wait_until(lambda: len(children(pid)) == 3, "three processes that were left behind")

@@ -65,6 +65,8 @@ def expect_done(server, name):
 
 
 def consume(server, name, *options, **more):
+    is_new = server.weir("subscriptions", "show", name, status=None).status != 0
+    options += ("-n**",) if is_new and "-n" not in options else ()
     return server.weir("consume", "--subscription", name, "--output", "raw", *options, **more)
 
 
@@ -111,7 +113,6 @@ def what_was_asked_for_and_is_not_so_is_said(folder):
     for options, said in (
         (made, ""),
         (("-n", "/b*", "-n", "/a", "--from", "end"), ""),
-        (("-n", "/a", "-n", "/b*", "-n", "/c"), "--namespace"),
         (("--attempts", "4"), "--attempts"),
         (("--group-key", "namespace"), "--group-key"),
         (("--transient",), "--transient"),
@@ -188,7 +189,7 @@ def a_killed_consumer_loses_nothing(folder):
     server.produce_lines("/a", lines)
     seen = []
     while len(set(seen)) < len(lines):
-        process = server.weir_start("consume", "--subscription", "s", "--output", "raw")
+        process = server.weir_start("consume", "--subscription", "s", "-n**", "--output", "raw")
         process.stdout.wait_count(700 if len(set(seen)) < 4000 else 1)
         process.kill()
         process.stdout.thread.join(10)
@@ -205,7 +206,7 @@ def what_no_reader_took_is_not_acknowledged(folder):
     server.produce_lines("/a", lines)
     reader, writer = os.pipe()
     with subprocess.Popen(
-        [CLI, "consume", "--subscription", "s", "--output", "raw"],
+        [CLI, "consume", "--subscription", "s", "-n**", "--output", "raw"],
         env={**os.environ, **server.client_env()},
         stdout=writer,
         stdin=subprocess.DEVNULL,
@@ -228,7 +229,7 @@ def a_pipe_that_breaks_is_no_success(folder):
     server = Server(folder)
     lines = ["x" * 1000 + str(i) for i in range(500)]
     server.produce_lines("/a", lines)
-    words = "consume --subscription s --output raw -l 500"
+    words = "consume --subscription s -n** --output raw -l 500"
     ended = subprocess.run(
         ["bash", "-c", f'"{CLI}" {words} | head -n 1; exit "${{PIPESTATUS[0]}}"'],
         env={**os.environ, **server.client_env()},
@@ -250,7 +251,7 @@ def a_pipe_that_breaks_is_no_success(folder):
 def sigterm_leaves_in_order(folder):
     server = Server(folder)
     server.produce("/a", "a")
-    process = server.weir_start("consume", "--subscription", "s", "--output", "raw")
+    process = server.weir_start("consume", "--subscription", "s", "-n**", "--output", "raw")
     process.stdout.wait_lines(1)
     process.signal(signal.SIGTERM)
     expect_equal(process.wait(), 128 + signal.SIGTERM, "exit status")
@@ -265,7 +266,7 @@ class Manual:
     def __init__(self, server, *options):
         self.process = server.weir_start(
             "consume",
-            *("--subscription", "s", "--ack", "manual", "--output", "json"),
+            *("--subscription", "s", "-n**", "--ack", "manual", "--output", "json"),
             *options,
             stdin=subprocess.PIPE,
         )
@@ -419,7 +420,7 @@ def how_it_is_shared_is_kept_and_shown(folder):
     writing = ("--checkpoint-every", "9", "--checkpoint-after", "1500ms", "--queue", "40")
     server.weir("subscriptions", "create", "made", *numbers, *writing)
     consume(server, "consumed", "-l", "1", *numbers, *writing)
-    server.weir("exec", "--subscription", "run", "-l", "1", *numbers, *writing, "true")
+    server.weir("exec", "--subscription", "run", "-n**", "-l", "1", *numbers, *writing, "true")
     for name in ("made", "consumed", "run"):
         row = show(server, name)
         expect_equal((row["concurrency"], row["attempts"], row["ack_wait_ms"]), (7, 0, 60000), name)
@@ -487,7 +488,7 @@ def a_reset_to_a_time_begins_with_what_is_not_older(folder):
     first, later = produce_at_two_times(server)
 
     def begins_with():
-        words = ("consume", "--subscription", "s", "--output", "json", "-l", "1")
+        words = ("consume", "--subscription", "s", "-n**", "--output", "json", "-l", "1")
         return server.weir(*words).json_lines()[0]["id"]
 
     expect_equal(begins_with(), first["id"], "the first event")
@@ -502,7 +503,7 @@ def a_reset_to_a_time_begins_with_what_is_not_older(folder):
 def deleting_ends_the_consumers_and_forgets(folder):
     server = Server(folder)
     server.produce("/a", "a")
-    process = server.weir_start("consume", "--subscription", "s", "--output", "raw")
+    process = server.weir_start("consume", "--subscription", "s", "-n**", "--output", "raw")
     process.stdout.wait_lines(1)
     unsure = server.weir("subscriptions", "delete", "s", status=USAGE)
     expect("--yes" in unsure.stderr, "the way to say yes is not named", unsure)
@@ -545,9 +546,8 @@ def a_command_that_fails_gets_the_event_again_until_it_is_parked(folder):
     server = Server(folder)
     bad = server.produce("/a", "bad")[0]
     command = script(folder, 'echo "$WEIR_ATTEMPT"; echo "no stock" >&2; exit 3\n')
-    process = server.weir_start(
-        *("exec", "--subscription", "s", "--attempts", "3", "--retry-delay", "1ms", "--", command)
-    )
+    options = ("--subscription=s", "-n**", "--attempts=3", "--retry-delay", "1ms")
+    process = server.weir_start("exec", *options, "--", command)
     wait_for(server, "s", "one parked", parked=1)
     process.signal(signal.SIGTERM)
     expect_equal(process.wait(), 128 + signal.SIGTERM, "exit status")
@@ -614,7 +614,7 @@ def run_by_key(folder, server, name, *options):
         'rmdir "$key"\n'
         "exit $status\n",
     )
-    words = ("exec", "--subscription", name, *options, "-l", "9", "--retry-delay", "1ms")
+    words = ("exec", "--subscription", name, "-n**", *options, "-l", "9", "--retry-delay", "1ms")
     server.weir(*words, "--", command)
     logs = [read(folder, f"log.{key}").split("\n")[:-1] for key in "ab"]
     for key in "ab":
@@ -653,7 +653,7 @@ def a_signal_goes_to_the_commands_and_the_second_kills(folder):
     command = script(
         folder, f"trap 'echo told' TERM\necho started\nwhile :; do cat {pipe} & wait; done\n"
     )
-    process = server.weir_start("exec", "--subscription", "s", "--", command)
+    process = server.weir_start("exec", "--subscription", "s", "-n**", "--", command)
     process.stdout.wait_line("started")
     process.signal(signal.SIGTERM)
     process.stdout.wait_line("told")
@@ -673,7 +673,7 @@ def a_command_that_takes_too_long_is_ended(folder):
     os.mkfifo(pipe)
     command = script(folder, f'test "$WEIR_ATTEMPT" = 2 || cat {pipe}\n')
     run = server.weir(
-        *("exec", "--subscription", "s", "-l", "2", "--timeout", "100ms"),
+        *("exec", "--subscription", "s", "-n**", "-l", "2", "--timeout", "100ms"),
         *("--retry-delay", "1ms", "--", command),
     )
     expect("took longer than 100 ms" in run.stderr, "it is not said", run)
@@ -688,9 +688,9 @@ def large_data_for_a_command_that_does_not_read_it(folder):
     large = "x" * (1 << 20)
     for _ in range(3):
         server.weir("produce", "-n", "/a", "--lines", "-", stdin=large + "\n")
-    run = server.weir("exec", "--subscription", "s", "-j", "2", "-l", "3", "--", "true")
+    run = server.weir("exec", "--subscription", "s", "-n**", "-j", "2", "-l", "3", "--", "true")
     expect_equal(run.stdout, "", "stdout")
-    run = server.weir("exec", "--subscription", "t", "-l", "3", "--", "wc", "-c")
+    run = server.weir("exec", "--subscription", "t", "-n**", "-l", "3", "--", "wc", "-c")
     expect_equal(run.lines, [str(1 << 20)] * 3)
     server.stop()
 
@@ -699,7 +699,7 @@ def large_data_for_a_command_that_does_not_read_it(folder):
 def a_command_that_cannot_be_run_ends_it(folder):
     server = Server(folder)
     server.produce("/a", "a")
-    run = server.weir("exec", "--subscription", "s", "--", folder + "/none", status=FAILED)
+    run = server.weir("exec", "--subscription", "s", "-n**", "--", folder + "/none", status=FAILED)
     expect(folder + "/none" in run.stderr, "the command is not named", run)
     expect_equal(consume(server, "s", "-l", "1").lines, ["a"])
     server.stop()
@@ -709,7 +709,7 @@ def a_command_that_cannot_be_run_ends_it(folder):
 def exec_goes_on_when_the_node_was_away(folder):
     server = Server(folder)
     server.produce("/a", "a")
-    process = server.weir_start("exec", "--subscription", "s", "--", "cat")
+    process = server.weir_start("exec", "--subscription", "s", "-n**", "--", "cat")
     process.stdout.wait(lambda: process.stdout.data == b"a", "the first event")
     server.restart()
     server.produce("/a", "b")
@@ -788,7 +788,8 @@ def exec_and_bench_work_without_the_system_calls_of_recent_kernels(folder):
     server = Server(folder, prefix=(sys.executable, old_kernel.__file__))
     weir = functools.partial(server.weir, old_kernel.__file__, CLI, program=sys.executable)
     server.produce("/a", "0", "3", "0")
-    run = weir("exec", "--subscription=s", "-l3", "--attempts=1", script(folder, "exit $(cat)"))
+    command = script(folder, "exit $(cat)")
+    run = weir("exec", "--subscription=s", "-n**", "-l3", "--attempts=1", command)
     expect_equal(run.stderr.count("exit status 3"), 1, f"the number of failures in {run}")
     wait_for(server, "s", "one parked", parked=1)
     run = weir("bench", "latency", "--rate", "100", "--duration", "1")

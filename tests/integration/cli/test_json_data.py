@@ -77,7 +77,7 @@ def the_commands_take_data_json(folder):
     for words in (["consume"], backwards, ["get", event], ["last"]):
         as_text = server.weir(*words, "--output", "json", "--data", "text").stdout
         expect_forms(as_text, server.weir(*words, "--data", "json").stdout, words)
-    shared = server.weir("consume", "--subscription", "s", "-l", "1", "--data", "json")
+    shared = server.weir("consume", "--subscription", "s", "-n**", "-l", "1", "--data", "json")
     expect_equal(shared.json_lines()[0]["data"], json.loads(STORED), "data of a subscription")
     server.weir("consume", "--data", "json", "--output", "raw", status=2)
     server.weir("consume", "--data", "xml", status=2)

@@ -161,7 +161,7 @@ def a_worker_leaves_a_stopping_node_only_between_jobs(folder):
         busy = work(cluster, script, "--concurrency", "2")
         cluster[2].produce("/a", "job")
         wait_all({"the worker": busy.stdout.lines}, "job")
-        idle = cluster[2].weir_start("exec", "--subscription", "jobs", "--", "cat")
+        idle = cluster[2].weir_start("exec", "--subscription", "jobs", "-n/a", "--", "cat")
         cluster[1].process.signal(signal.SIGTERM)
         busy.stderr.wait_line("connected again", SECONDS)
         show = ("subscriptions", "show", "jobs", "-o", "json")

@@ -297,7 +297,7 @@ def the_console_says_what_to_do_about_missing_rights(folder):
 def a_subscription_has_the_same_state_and_reason_in_every_view(folder):
     server = Server(folder, "--follower-timeout=1s")
     server.produce("/mail", "job", "another")
-    options = ("--subscription", "mail", "--attempts", "1000", "--retry-delay", "20ms")
+    options = ("--subscription=mail", "-n**", "--attempts", "1000", "--retry-delay", "20ms")
     server.weir_start("exec", *options, "--", "sh", "-c", f"echo '{MARKUP}' >&2; exit 1")
     with Browser(folder) as browser:
         visit(browser, server, "overview")

@@ -260,7 +260,7 @@ def a_consumer_without_the_feature_from_before_the_series_is_sent_no_numbers(fol
     """It takes whole chunks, which the reset makes the node read, decompress and strip."""
     server = Server(folder)
     with only_features(server, PLAIN) as env:
-        options = ("consume", "--subscription", "s", "--batch", "4", *JSON)
+        options = ("consume", "--subscription", "s", "-n**", "--batch", "4", *JSON)
         consumer = server.weir_start(*options, env=env)
         server.produce("/plain", "first")
         consumer.stdout.wait_lines(1)

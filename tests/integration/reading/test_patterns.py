@@ -63,7 +63,6 @@ def a_read_without_a_pattern_gets_all_that_the_token_may_read(folder):
         ("consume",),
         ("consume", "--latest"),
         ("consume", "--subscription", "all", "--stop-when-empty"),
-        ("consume", "--subscription", "new", "--stop-when-empty"),
         ("last",),
     ):
         expect_equal(server.weir(*reader, *RAW, env=env).lines, names, " ".join(reader))

@@ -275,7 +275,7 @@ def a_start_that_the_cluster_has_not_reached_is_refused(folder: str) -> None:
         expect_refusal(node, words, "reset", "mail", "--from", where, "--yes")
     refusal = post(node, f"/subscriptions/mail/reset?from={foreign_id}", status=400)
     expect("another cluster" in refusal.json()["detail"], "the cause", refusal)
-    said = node.weir("exec", "--subscription", "new", "--from", foreign, "true", status=None)
+    said = node.weir("exec", "--subscription=new", *MAIL, "--from", foreign, "true", status=None)
     expect(said.status != 0 and "another cluster" in said.stderr, "a worker created it", said)
     ask(node, "GET", "/subscriptions/new", status=404)
 

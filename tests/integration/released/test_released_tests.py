@@ -29,6 +29,26 @@ EDITS = (
         '*("--batch", "10", "--namespaces", "10", "--consumers", "2", "--rate", "100"),',
         '*(("--rate", "100") if kind in ("latency", "fanout") else ()),',
     ),
+    # The changelog's steps: a consumer creates its subscription only with a filter...
+    *(
+        ("cli_subscriptions", f'"--subscription", {rest}', f'"-n**", "--subscription=" + {rest}')
+        for rest in (
+            *('"s", "--output", "raw")', '"s", "--output", "raw"]', '"s", "--output", "json"'),
+            *('"s", "--ack", "manual"', '"s", "--attempts"', '"s", "--", ', '"s", "-l", "2"'),
+            *('"s", "-j", "2"', '"t", "-l"', '"run"', "name, *options"),
+        )
+    ),
+    ("cli_subscriptions", "--subscription s --output", "--subscription s -n** --output"),
+    ("cli_subscriptions", '"--subscription=s", "-l3"', '"--subscription=s", "-n**", "-l3"'),
+    (
+        "cli_subscriptions",
+        '    return server.weir("consume", "--subscription", name, ',
+        '    is_new = server.weir("subscriptions", "show", name, status=None).status != 0\n'
+        '    options += ("-n**",) if is_new and "-n" not in options else ()\n'
+        '    return server.weir("consume", "--subscription=" + name, ',
+    ),
+    # ...and must not name another one.
+    ("cli_subscriptions", '(("-n", "/a", "-n", "/b*", "-n", "/c"), "--namespace"),', "# edited"),
 )
 
 # Today's packages cannot reply at that release's nodes, so its worker's own list of jobs counts.

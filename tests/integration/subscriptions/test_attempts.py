@@ -147,7 +147,7 @@ def a_command_may_take_longer_than_the_ack_wait(folder):
     worker = server.weir_start("exec", "--subscription", "s", "-l", "1", "--", "sh", "-c", wait)
     wait_until(lambda: show(server)["in_flight"] == 1, "it runs")
     other = server.weir_start("consume", "--subscription", "s", "--output", "raw")
-    manual = ("consume", "--subscription", "clock", "--ack", "manual")
+    manual = ("consume", "--subscription", "clock", "-n**", "--ack", "manual")
     clock = server.weir_start(*manual, *options, stdin=subprocess.PIPE)
     clock.stdout.wait_count(4)  # so often that wait is over
     with open(os.path.join(folder, "go"), "w", encoding="utf-8"):

@@ -97,7 +97,7 @@ def jobs_that_were_given_up_are_parked_although_their_node_stops_first(folder: s
 def exec_parks_at_the_chosen_statuses_and_retries_at_others(folder: str) -> None:
     server = Server(folder)
     server.produce("/a", "65", "0", "1", "66")
-    options = ("--subscription", "s", "--attempts", "3", "--retry-delay", "0s", "--stop-when-empty")
+    options = ("--subscription=s", "-n**", "--attempts=3", "--retry-delay=0s", "--stop-when-empty")
     command = ("--", "sh", "-c", "read status; echo $status; echo bad input >&2; exit $status")
     result = server.weir("exec", *options, "--park-status", "65", "--park-status", "66", *command)
     expect_equal(sorted(result.lines), ["0", "1", "1", "1", "65", "66"])
@@ -114,7 +114,7 @@ def exec_parks_at_the_chosen_statuses_and_retries_at_others(folder: str) -> None
 def a_program_behind_consume_can_park_an_event(folder: str) -> None:
     server = Server(folder)
     bad, good = server.produce("/a", "bad", "good")
-    words = ("consume", "--subscription", "s", "--ack", "manual", "--stop-when-empty")
+    words = ("consume", "--subscription", "s", "-n**", "--ack", "manual", "--stop-when-empty")
     worker = server.weir_start(*words, *RAW, stdin=subprocess.PIPE)
     worker.stdout.wait_lines(2)
     worker.popen.stdin.write(f"park {bad} 5s too late\n{good}\n".encode())
@@ -522,7 +522,7 @@ def two_values_of_one_key_cause_a_warning(folder: str) -> None:
 
 
 @test
-def a_subscription_keeps_its_alternatives_and_refuses_a_narrower_worker(folder: str) -> None:
+def a_subscription_keeps_its_alternatives_and_refuses_other_ones(folder: str) -> None:
     server = Server(folder)
     produce_types(server)
     server.weir("subscriptions", "create", "s", "-n", "/a", *ANY_AB)
@@ -540,8 +540,8 @@ def a_subscription_keeps_its_alternatives_and_refuses_a_narrower_worker(folder: 
     worker = ("consume", "--subscription", "s", "--stop-when-empty", *RAW)
     for narrower in ("--attr", "type=A"), ("--attr-any", "type=A", "--attr-any", "type=C"):
         expect_equal(server.weir(*worker, *narrower, status=1).lines, [])
-    wider = (*ANY_AB, "--attr-any", "type=C")
-    expect_equal(server.weir(*worker, *wider).lines, ["A1", "B1", "A2", "B3"])
+    expect_equal(server.weir(*worker, *ANY_AB, "--attr-any", "type=C", status=1).lines, [])
+    expect_equal(server.weir(*worker, *ANY_AB).lines, ["A1", "B1", "A2", "B3"])
 
 
 main()

@@ -161,7 +161,7 @@ def a_token_for_urls_cannot_move_a_subscription_that_a_policy_names(folder: str)
             expect_equal(shown["lag_events"], 1)
             said = node.weir("consume", "--subscription", "mail", env=env, status=None)
             expect(said.status != 0 and "without --url" in said.stderr, "it has attached", said)
-        first.weir("consume", "--subscription", "own", "-l", "1", env=env)
+        first.weir("consume", "--subscription", "own", "-n/jobs/**", "-l", "1", env=env)
         post(first, "/subscriptions/own/reset?from=end", b"", header, 200)
         expect_equal(jobs_left(first), 1)
 
@@ -170,7 +170,7 @@ def a_token_for_urls_cannot_move_a_subscription_that_a_policy_names(folder: str)
 def a_later_policy_stops_the_acknowledgements_of_a_token_for_urls(folder: str) -> None:
     server = Server(folder)
     env = {"WEIR_TOKEN": add_token(server, "page", "--consume", "/jobs/**", "--url")}
-    consumer = server.weir_start("consume", "--subscription", "mail", env=env)
+    consumer = server.weir_start("consume", "--subscription", "mail", "-n/jobs/**", env=env)
     consumer.stderr.wait_line("created")
     set_policy(server)
     server.produce("/jobs/a", "1")

@@ -3,8 +3,11 @@
 
 import signal
 
+from harness.cluster import Cluster
 from harness.http_subscriptions import show
 from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
+
+NOT_FOUND = 5
 
 
 def take_one(server: Server, name: str, *options: str) -> list[str]:
@@ -13,7 +16,7 @@ def take_one(server: Server, name: str, *options: str) -> list[str]:
 
 
 @test
-def a_consumer_gets_no_events_outside_its_own_filter(folder: str) -> None:
+def a_consumer_with_another_filter_is_refused(folder: str) -> None:
     server = Server(folder)
     server.weir("subscriptions", "create", "mail", "-n", "/mail/*", "--attr", "to=ann")
     server.weir("subscriptions", "create", "all")
@@ -21,47 +24,42 @@ def a_consumer_gets_no_events_outside_its_own_filter(folder: str) -> None:
     for name, options in (
         ("mail", ("-n", "/images/**")),
         ("mail", ("-n", "/mail/1")),
+        ("mail", ("-n", "/mail/**")),
+        ("mail", ("-n", "/mail/*", "-n", "/images")),
         ("mail", ("--attr", "to=bob")),
+        ("mail", ("--attr", "to=ann", "--attr", "cc=bob")),
         ("all", ("-n", "/mail/**")),
     ):
         for command in ("consume",), ("exec", "cat"):
             said = server.weir(command[0], "--subscription", name, *options, *command[1:], status=1)
-            expect("events outside this --" in said.stderr and not said.stdout, "the refusal", said)
+            expect("exists with other" in said.stderr and not said.stdout, "the refusal", said)
     expect_equal(show(server, "mail")["lag_events"], 3)
-    wider = (("-n", "/mail/**"), ("-n", "**"), ("--attr", "to=ann"))
-    expect_equal([take_one(server, "mail", *each) for each in wider], [["a"], ["b"], ["c"]])
+    same = (("-n", "/mail/*"), (), ("--attr", "to=ann"))
+    expect_equal([take_one(server, "mail", *each) for each in same], [["a"], ["b"], ["c"]])
+    expect_equal(take_one(server, "all", "-n", "**"), ["a"])
 
 
 @test
-def a_wider_filter_only_gets_a_warning(folder: str) -> None:
+def a_consumer_creates_its_subscription_only_with_a_filter(folder: str) -> None:
     server = Server(folder)
-    server.produce("/mail/ann", "mail")
-    server.produce("/a/b/1", "one")
-    for name, pattern, options, jobs in (
-        ("mail", "/mail/a*", ("-n", "/mail/*"), ["mail"]),
-        ("ones", "/a/*/1", ("-n", "/a/*/*"), ["one"]),
-        ("class", "/[ab]/?/1", ("-n", "/a/**", "-n", "/b/**"), ["one"]),
-        ("braces", "/a/{x,y}", ("-n", "/a/x", "-n", "/a/y"), []),
-    ):
-        server.weir("subscriptions", "create", name, "-n", pattern)
-        words = ("consume", "--subscription", name, "--stop-when-empty", "--output", "raw")
-        said = server.weir(*words, *options)
-        expect_equal(said.lines, jobs, name)
-        expect("different --namespace" in said.stderr, "the warning", said)
+    server.produce("/mail/1", "mail", options=("--attr", "to=ann"))
+    for command in ("consume",), ("exec", "cat"), ("exec", "--attempts=2", "--from=end", "cat"):
+        words = (command[0], "--subscription", "mial", "--stop-when-empty", *command[1:])
+        said = server.weir(*words, status=NOT_FOUND)
+        expect("-n '**'" in said.stderr and not said.stdout, "the refusal", said)
+    expect_equal(server.weir("subscriptions", "list", "-ojson").json_lines(), [])
+    expect_equal(take_one(server, "all", "-n", "**"), ["mail"])
+    expect_equal(take_one(server, "ann", "--attr", "to=ann"), ["mail"])
 
 
 @test
-def a_consumer_stops_at_the_first_event_outside_its_filter(folder: str) -> None:
-    server = Server(folder)
-    for name in "a", "b", "a":
-        server.produce(f"/mail/{name}", name)
-    for name, *command in ("consume", "--output", "raw"), ("exec", "--", "xargs", "echo"):
-        server.weir("subscriptions", "create", name, "-n", "/mail/[ab]", "--attempts", "1")
-        said = server.weir(name, "--subscription", name, "-n", "/mail/a", *command, status=1)
-        expect("has events outside this --namespace" in said.stderr, "the refusal", said)
-        words = ("consume", "--subscription", name, "--stop-when-empty", "--output", "raw")
-        rest = server.weir(*words)
-        expect_equal((said.lines, rest.lines), (["a"], ["b", "a"]), name)
+def every_member_compares_the_filter(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        cluster[1].weir("subscriptions", "create", "mail", "-n", "/mail")
+        for node in cluster.nodes.values():
+            words = ("consume", "--subscription", "mail", "--stop-when-empty")
+            node.weir(*words, "-n", "/mail", "--after", cluster[1].status()["cursor"])
+            expect("other patterns" in node.weir(*words, "-n**", status=1).stderr, "no refusal")
 
 
 @test
