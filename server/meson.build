@@ -154,7 +154,7 @@ node_sources = files(
   'durable/follower_workers.c',
   'durable/followers.c',
   'durable/filter_difference.c',
-    'durable/forwards.c',
+  'durable/forwards.c',
   'durable/group_backlog.c',
   'durable/group_change.c',
   'durable/group_deleted.c',
