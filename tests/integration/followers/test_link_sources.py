@@ -125,10 +125,12 @@ def the_copies_of_a_slow_clock_do_not_expire_early(folder: str) -> None:
     set_clock_offset(hub.env, -6 * DAY_SECONDS)
     hub.start()
 
-    def days_left(data: str) -> int:
+    def copy(data: str) -> None:
         process = link(site, hub, "--receive", "/prices/**", "--remote-token-file", token)
         wait_until(lambda: site.events("-n", f"/prices/{data}"), "the copy", SECONDS)
         end(process)
+
+    def days_left(data: str) -> int:
         return round(site.events("-n", f"/prices/{data}")[0]["ttl_ms"] / DAY_SECONDS / 1000)
 
     def misdatings() -> int:
@@ -137,12 +139,14 @@ def the_copies_of_a_slow_clock_do_not_expire_early(folder: str) -> None:
 
     produce = ("produce", "-d", "x", "--ttl", "7d", "-n")
     hub.weir(*produce, "/prices/in-doubt", env=admin)
+    copy("in-doubt")
     expect_equal((days_left("in-doubt"), days_left("a")), (7, 3))
     for name, behind_days, expected in ("half-set", 5, 7), ("set", 2, 5):
         hub.weir(*produce, f"/prices/{name}", env=admin)
         before = misdatings()
         set_clock_offset(hub.env, -behind_days * DAY_SECONDS)
         wait_until(lambda before=before: misdatings() > before, "the step of the clock", SECONDS)
+        copy(name)
         expect_equal(days_left(name), expected, name)
 
 
