@@ -248,20 +248,18 @@ static bool cancels_holder_of_key(const struct leader_request *request)
     return false;
 }
 
-// A request with ordinary events stays a repeat, or its client would store them again.
-static bool repeats_only_cancelled_timers(const struct leader_request *request)
+// A request with further events or timers stays a repeat, or its client would store them again.
+static bool repeats_only_cancelled_timer(const struct leader_request *request)
 {
-    const struct leader_step *first = NULL;
+    uint64_t events_count = 0;
+    bool is_cancelled = false;
     for (uint32_t i = 0; i < request->steps_count; i++) {
         const struct leader_step *step = &request->plan[i];
-        if (step->step.count > 0 && step->step.kind != PART_TIMER) {
-            return false;
-        }
-        if (!first && step->step.kind == PART_TIMER) {
-            first = step;
-        }
+        events_count += step->step.count;
+        is_cancelled |= step->step.kind == PART_TIMER && step->row->timer.is_found &&
+                        step->row->timer.is_cancelled;
     }
-    return first && first->row->timer.is_found && first->row->timer.is_cancelled;
+    return events_count == 1 && is_cancelled;
 }
 
 // The key stays taken, because a late retry would otherwise revive the cancelled timer.
@@ -272,7 +270,7 @@ void leader_timers_refuse_reused_key(struct leader_request *request)
         reason_set(&request->reason, 0,
                    "nothing was stored or cancelled: the key belongs to the timer that this "
                    "transaction cancels; give the transaction a new key");
-    } else if (repeats_only_cancelled_timers(request)) {
+    } else if (repeats_only_cancelled_timer(request)) {
         char id[EVENT_ID_TEXT_LENGTH + 1];
         event_id_format(request->verdict.first, id);
         reason_set(&request->reason, 0,

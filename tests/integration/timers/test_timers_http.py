@@ -205,6 +205,17 @@ def a_repeated_transaction_tells_the_ids_of_its_timers(folder):
 
 
 @test
+def several_timers_stay_a_repeat_when_the_first_is_cancelled(folder: str) -> None:
+    """Under a new key, the client would set the waiting timer twice."""
+    server = Server(folder)
+    parts = [timers_of("/a", "1h"), timers_of("/b", "1h")]
+    first, second = (part["timer"] for part in transact(server, parts, 201, KEY)["parts"])
+    server.weir("timers", "cancel", first)
+    expect_equal(transact(server, parts, 201, KEY)["repeated"], True)
+    expect_equal([each["id"] for each in waiting(server)], [second])
+
+
+@test
 def a_job_that_runs_again_does_not_cancel_the_timer_of_its_first_run(folder: str) -> None:
     """The order holds the key, not the timer, so the second transaction is a repeat."""
     server = Server(folder)

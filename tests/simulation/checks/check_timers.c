@@ -515,14 +515,16 @@ static void check_repeated_timers(const struct timer_book *book,
     }
 }
 
-static bool has_only_timers(const struct timer_request *request)
+static bool has_only_one_timer(const struct timer_request *request)
 {
+    uint32_t count = 0;
     for (uint32_t i = 0; i < request->parts_count; i++) {
         if (request->parts[i].kind == PART_PLAIN) {
             return false;
         }
+        count += request->parts[i].kind == PART_TIMER ? request->parts[i].count : 0;
     }
-    return true;
+    return count == 1;
 }
 
 // `holder` is the event that has the key of the request.
@@ -532,7 +534,7 @@ static void check_repeat_is_no_conflict(const struct timer_book *book,
     if (!is_timer(book, holder)) {
         return;
     }
-    if (has_only_timers(request) && was_surely_cancelled(book, request, holder)) {
+    if (has_only_one_timer(request) && was_surely_cancelled(book, request, holder)) {
         timer_book_complain(book, holder, "is cancelled, and a timer under its key is a repeat");
     } else if (request->reuses_key && request->parts[0].first == holder &&
                surely_waited(book, request, holder)) {
@@ -547,7 +549,7 @@ static bool explains_conflict(const struct timer_book *book, const struct timer_
     if (request->reuses_key && request->parts[0].first == holder) {
         return true;
     }
-    return is_timer(book, holder) && has_only_timers(request) &&
+    return is_timer(book, holder) && has_only_one_timer(request) &&
            had_ended(book, request, holder, false);
 }
 
