@@ -256,15 +256,9 @@ END_TEST
 
 START_TEST(json_values_of_attributes_are_read_compactly)
 {
-    static const char *const expected[] = {"2.50",
-                                           "1",
-                                           "a",
-                                           "[2,3]",
-                                           "a",
-                                           "{}",
-                                           "{\"base64\":5}",
-                                           "{\"base64\":\"\",\"x\":1}",
-                                           "{\"x\":\"y\"}"};
+    static const char *const expected[] = {
+        "2.50",         "1", "a", "[2,3]", "a", "{}", "{\"base64\":5}", "{\"base64\":\"\",\"x\":1}",
+        "{\"x\":\"y\"}"};
     struct event_json read = {0};
     read_good(&read, "{\"attributes\":{\"a\":2.50,\"b\":null,"
                      "\"list\":[1,null,\"a\",[2, 3],{ \"base64\" : \"YQ==\" }],\"c\":{ },"

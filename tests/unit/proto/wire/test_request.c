@@ -361,14 +361,14 @@ END_TEST
 START_TEST(what_comes_from_a_later_version_is_unsupported)
 {
     static const char *LATER[] = {
-        "9b 18 07 c0 c0 a22f61 c0 00 c2 c2 01 01", // REMOVE with a further element
-        "99 18 07 93800001 c0 a22f61 c0 00 c2 c2", // or with one in its `after`
-        "9a 19 07 01 a22f61 01 00 00 00 c2 01",    // the same for setting a policy,
-        "98 0c 07 02 01 00 00 c2 01",              // for retiring a member,
-        "97 12 07 03 a161 c400 00 01",             // for removing a token
-        "99 10 07 c0 04 a161 a0 80 c400 01",       // and for deleting a subscription
-        "94 04 07 c0 81 00 01",                    // option 0
-        "94 04 07 c0 81 09 01",                    // option 9
+        "9c 18 07 c0 c0 a22f61 c0 00 c2 c2 01 c2 01", // REMOVE with a further element
+        "99 18 07 93800001 c0 a22f61 c0 00 c2 c2",    // or with one in its `after`
+        "9a 19 07 01 a22f61 01 00 00 00 c2 01",       // the same for setting a policy,
+        "98 0c 07 02 01 00 00 c2 01",                 // for retiring a member,
+        "97 12 07 03 a161 c400 00 01",                // for removing a token
+        "99 10 07 c0 04 a161 a0 80 c400 01",          // and for deleting a subscription
+        "94 04 07 c0 81 00 01",                       // option 0
+        "94 04 07 c0 81 09 01",                       // option 9
         "94 04 07 c0 81 cf 8000000000000001 01",
         "94 04 07 c0 81 01 91 92 02 a161", // kind of a filter's entry
         "94 04 07 c0 81 02 91 07",         // start
