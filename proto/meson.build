@@ -59,6 +59,7 @@ model_sources = files(
   'model/reading/attribute_match.c',
   'model/reading/filter.c',
   'model/reading/glob.c',
+  'model/reading/glob_compare.c',
   'model/reading/namespace_row.c',
   'model/reading/opaque_cursor.c',
   'model/reading/position_resume.c',

@@ -46,12 +46,16 @@ enum subscribe_option {
 // The kinds from 32 to 127 are taken by peers and by replies.
 enum { WIRE_KIND_PARK = 128 };
 
+// The kind of a NAMESPACES with DOTS_MATCHED. Older nodes would ignore a further element.
+enum { WIRE_KIND_DOT_NAMESPACES = 133 };
+
 // The `which` of a TUNE with a pause or a rate.
 enum { WIRE_TUNE_MORE = 8 };
 
 enum entry_kind {
     ENTRY_PATTERN = 0,
     ENTRY_NAME = 1,
+    ENTRY_DOT_PATTERN = 2, // with DOTS_MATCHED
 };
 
 enum order {

@@ -8,13 +8,22 @@
 
 _Static_assert(PATTERNS_TOTAL_MAX == PATTERNS_MAX, "a request holds as many as a filter takes");
 
+static enum entry_kind kind_of(const struct filter_entry *entry)
+{
+    assert(entry->dots != DOTS_MATCHED_BUT_LINKS);
+    if (entry->is_exact) {
+        return ENTRY_NAME;
+    }
+    return entry->dots == DOTS_MATCHED ? ENTRY_DOT_PATTERN : ENTRY_PATTERN;
+}
+
 void pack_filter(struct pack *pack, const struct filter_entry *entries, uint32_t count)
 {
     assert(count <= PATTERNS_TOTAL_MAX);
     pack_array(pack, count);
     for (uint32_t i = 0; i < count; i++) {
         pack_array(pack, 2);
-        pack_uint(pack, entries[i].is_exact ? ENTRY_NAME : ENTRY_PATTERN);
+        pack_uint(pack, kind_of(&entries[i]));
         pack_text(pack, entries[i].text);
     }
 }
@@ -28,10 +37,11 @@ uint32_t unpack_filter(struct unpack *unpack, struct filter_entry *entries)
     for (uint32_t i = 0; i < count && !unpack->err; i++) {
         uint32_t more = unpack_array_of(unpack, 2, "filter's entry");
         uint64_t kind = unpack_uint(unpack, UINT64_MAX, "filter's entry's kind");
-        if (kind > ENTRY_NAME) {
+        if (kind > ENTRY_DOT_PATTERN) {
             unpack_fail(unpack, ERR_UNSUPPORTED, "filter's entry's kind", "is unknown");
         }
         entries[i].is_exact = kind == ENTRY_NAME;
+        entries[i].dots = kind == ENTRY_DOT_PATTERN ? DOTS_MATCHED : DOTS_SKIPPED;
         entries[i].text = unpack_text(unpack, "filter's entry's text");
         unpack_skip(unpack, more, "filter's entry");
     }

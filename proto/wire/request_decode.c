@@ -761,7 +761,9 @@ int request_decode(struct bytes message, struct request *request_out, struct rea
     if (envelope.unpack.err) {
         return envelope_close(&envelope, 0, "message", reason);
     }
-    uint64_t kind = envelope.kind == WIRE_KIND_PARK ? REQUEST_NACK : envelope.kind;
+    uint64_t kind = envelope.kind == WIRE_KIND_PARK             ? REQUEST_NACK
+                    : envelope.kind == WIRE_KIND_DOT_NAMESPACES ? REQUEST_NAMESPACES
+                                                                : envelope.kind;
     const struct request_type *type = request_type_of(kind);
     if (!type->name) {
         int err = envelope_close(&envelope, 0, "message", reason);
@@ -772,6 +774,8 @@ int request_decode(struct bytes message, struct request *request_out, struct rea
     request_out->kind = (enum request_kind)kind;
     if (kind == REQUEST_NACK) {
         request_out->nack.parks = envelope.kind == WIRE_KIND_PARK;
+    } else if (kind == REQUEST_NAMESPACES) {
+        request_out->namespaces.dots = envelope.kind == kind ? DOTS_SKIPPED : DOTS_MATCHED;
     }
     uint32_t elements = type->elements;
     envelope_require(&envelope, elements);

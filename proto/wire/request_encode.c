@@ -25,8 +25,13 @@ static void pack_envelope(struct pack *pack, const struct request *request, stru
                           uint32_t optional)
 {
     uint32_t count = 2 + request_type_of(request->kind)->elements + optional;
-    bool parks = request->kind == REQUEST_NACK && request->nack.parks;
-    envelope_pack(pack, out, count, parks ? WIRE_KIND_PARK : (uint32_t)request->kind, request->id);
+    uint32_t kind = request->kind;
+    if (kind == REQUEST_NACK && request->nack.parks) {
+        kind = WIRE_KIND_PARK;
+    } else if (kind == REQUEST_NAMESPACES && request->namespaces.dots == DOTS_MATCHED) {
+        kind = WIRE_KIND_DOT_NAMESPACES;
+    }
+    envelope_pack(pack, out, count, kind, request->id);
 }
 
 static void pack_after(struct pack *pack, const struct request_after *after)

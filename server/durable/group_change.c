@@ -674,6 +674,20 @@ static bool refuse_unknown_actor(struct groups *groups, const struct change_orde
     return true;
 }
 
+// The client has met a member that has the format, so this one will have it soon.
+static bool refuse_dots(struct groups *groups, const struct change_order *order, groups_done *done,
+                        void *context)
+{
+    if (order->kind != SUBSCRIPTION_CREATED || node_has_dots(groups->service->node) ||
+        subscription_definition_dots(order->definition) == DOTS_SKIPPED) {
+        return false;
+    }
+    done(context, ERR_BUSY,
+         "nothing was created: patterns that match leading dots need cluster format 5. Try again "
+         "when this node has it, or run weir cluster upgrade");
+    return true;
+}
+
 void groups_order_change(struct groups *groups, const struct change_order *order, groups_done *done,
                          void *context)
 {
@@ -681,7 +695,8 @@ void groups_order_change(struct groups *groups, const struct change_order *order
     struct subscription_definition before;
     struct event_id origin = {0};
     if (is_answered(groups, order->kind, order->name, done, context) ||
-        refuse_unknown_actor(groups, order, done, context)) {
+        refuse_unknown_actor(groups, order, done, context) ||
+        refuse_dots(groups, order, done, context)) {
         return;
     }
     if (order->kind == SUBSCRIPTION_RESET) {

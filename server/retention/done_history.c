@@ -82,6 +82,7 @@ static struct done_history *history_new(struct retention *retention, const struc
 static bool history_serves(const struct done_history *history, const struct policy *policy)
 {
     return policy->keep_after_done_ms != 0 && bytes_equal(history->policy.glob, policy->glob) &&
+           history->policy.dots == policy->dots &&
            bytes_equal(history->policy.done_by, policy->done_by);
 }
 

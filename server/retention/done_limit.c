@@ -362,7 +362,7 @@ static int take_chunk(struct enforcement *enforcement, const struct tally *tally
 static int begin_scan(struct enforcement *enforcement)
 {
     struct done_limit *done = &enforcement->done;
-    const struct filter_entry names = {.text = enforcement->policy.glob};
+    const struct filter_entry names = policy_names(&enforcement->policy);
     if (choose_spans(done) ||
         tally_scan_begin(&enforcement->scan, &names, false, &done->walked, &done->upper)) {
         return ERR_MEMORY;

@@ -25,7 +25,8 @@ int enforcement_new(struct retention *retention, const struct policy *policy, bo
     struct enforcement *enforcement =
         calloc(1, sizeof *enforcement + policy->glob.length + policy->done_by.length);
     struct reason ignored;
-    if (!enforcement || glob_compile(policy->glob, &enforcement->glob, &ignored)) {
+    if (!enforcement ||
+        glob_compile_with(policy->glob, policy->dots, &enforcement->glob, &ignored)) {
         free(enforcement);
         return ERR_MEMORY;
     }
@@ -87,7 +88,7 @@ void enforcement_free(struct enforcement *enforcement)
 int enforcement_begin_scan(struct enforcement *enforcement, bool tells_events,
                            struct version_vector *lower)
 {
-    const struct filter_entry names = {.text = enforcement->policy.glob};
+    const struct filter_entry names = policy_names(&enforcement->policy);
     int err = tally_scan_begin(&enforcement->scan, &names, tells_events, lower,
                                enforcement->retention->heard);
     if (err == 0) {
@@ -128,7 +129,7 @@ static int add_removal(struct enforcement *enforcement, struct event_writer *wri
 {
     struct buffer details = {0};
     int err = write_details(enforcement, &details);
-    const struct removal removal = {.names.text = enforcement->policy.glob,
+    const struct removal removal = {.names = policy_names(&enforcement->policy),
                                     .position = enforcement->taken,
                                     .details = buffer_bytes(&details)};
     enforcement->is_removal_due = false;
@@ -142,7 +143,7 @@ static int add_removal(struct enforcement *enforcement, struct event_writer *wri
 // Counts the events inside `taken`. The scan ends at its bound, where it counts bytes exactly.
 static int count_taken(struct enforcement *enforcement)
 {
-    const struct removal removal = {.names.text = enforcement->policy.glob,
+    const struct removal removal = {.names = policy_names(&enforcement->policy),
                                     .position = enforcement->taken};
     struct tally tally;
     struct bytes name;

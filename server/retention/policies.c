@@ -196,8 +196,9 @@ int policies_take_removal(struct retention *retention, struct bytes data)
     struct position *known = NULL;
     if (!removal.names.is_exact) {
         struct policy_entry *entry = find_entry(retention, removal.names.text);
-        known = entry && entry->enforcement ? &entry->enforcement->removed : NULL;
-        err = glob_compile(removal.names.text, &glob, &ignored);
+        struct enforcement *same = entry ? entry->enforcement : NULL;
+        known = same && same->policy.dots == removal.names.dots ? &same->removed : NULL;
+        err = filter_entry_compile(&removal.names, &glob, &ignored);
     }
     if (err == 0 && !removal.is_behind_seals) {
         LIST_FOR_EACH(&retention->enforcements, link)
@@ -351,7 +352,7 @@ uint32_t policies_find_naming(void *context, struct bytes name,
         const struct policy *policy = &container_of(link, struct enforcement, link)->policy;
         if (count < PATTERNS_MAX && policy_names_include(policy->done_by, name) &&
             (!definition || done_limit_fits(policy, definition))) {
-            patterns_out[count++] = (struct filter_entry){.text = policy->glob};
+            patterns_out[count++] = policy_names(policy);
         }
     }
     return count;

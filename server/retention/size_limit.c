@@ -98,7 +98,7 @@ static int counted_up_to(const struct size_limit *size, uint64_t last, struct ve
 static int begin_recount(struct enforcement *enforcement, uint64_t first, uint64_t last)
 {
     struct size_limit *size = &enforcement->size;
-    const struct filter_entry names = {.text = enforcement->policy.glob};
+    const struct filter_entry names = policy_names(&enforcement->policy);
     struct version_vector upper = {0};
     bool has_failed =
         counted_up_to(size, first - 1, &size->recounted) ||
@@ -139,7 +139,7 @@ static int recount_stale(struct enforcement *enforcement)
 static int begin_taking(struct enforcement *enforcement, uint64_t cut)
 {
     struct size_limit *size = &enforcement->size;
-    const struct filter_entry names = {.text = enforcement->policy.glob};
+    const struct filter_entry names = policy_names(&enforcement->policy);
     struct event_id newest = histogram_newest_up_to(size->histogram, cut);
     struct version_vector upper = {0};
     int err = counted_up_to(size, newest.counter, &upper);

@@ -100,7 +100,7 @@ static void take_removal(struct unfinished *unfinished)
     drop_removal(unfinished);
     event_next_trusted(&unfinished->events_left, &event);
     if (removal_decode(event.data, &unfinished->removal) ||
-        (!names->is_exact && glob_compile(names->text, &unfinished->glob, &ignored))) {
+        (!names->is_exact && filter_entry_compile(names, &unfinished->glob, &ignored))) {
         return;
     }
     bool is_exact = true;

@@ -110,6 +110,12 @@ static inline bool node_has_local_keys(const struct node *node)
     return identity_format(node_identity(node)) >= FORMAT_LOCAL_KEYS;
 }
 
+// Whether stored patterns may match leading dots.
+static inline bool node_has_dots(const struct node *node)
+{
+    return identity_format(node_identity(node)) >= FORMAT_DOTS;
+}
+
 // A wait for a member, scaled by the setting cluster_timeout.
 static inline int64_t node_timeout_ms(const struct node *node, int64_t default_ms)
 {

@@ -89,7 +89,7 @@ static int folder_set_names(struct expired_folder *folder, struct bytes name)
     names->text = buffer_bytes(&folder->text);
     int err = removal_names_check(names, &ignored);
     if (err == 0) {
-        err = glob_compile(names->text, &folder->glob, &ignored);
+        err = filter_entry_compile(names, &folder->glob, &ignored);
     }
     if (err == ERR_MEMORY || (err == 0 && glob_matches(folder->glob, name))) {
         return err;

@@ -42,7 +42,9 @@ int pending_removal_new(uint64_t serial, struct event_id id, struct bytes data,
             removal.trimmed.length > 0 ? &pending->removal.trimmed : &pending->removal.details;
         view->data = memcpy(pending->name + name.length, rest.data, rest.length);
     }
-    err = removal.names.is_exact ? 0 : glob_compile(name, &pending->glob, &ignored);
+    err = removal.names.is_exact
+              ? 0
+              : glob_compile_with(name, removal.names.dots, &pending->glob, &ignored);
     if (err) {
         pending_removal_free(pending);
         return err;

@@ -148,7 +148,7 @@ static int names_compare(const struct pending_removal *a, const struct pending_r
     if (kind_of(a) != kind_of(b)) {
         return kind_of(a) < kind_of(b) ? -1 : 1;
     }
-    return bytes_compare(a->removal.names.text, b->removal.names.text);
+    return filter_entry_compare(&a->removal.names, &b->removal.names);
 }
 
 static int member_compare(const void *a, const void *b)
@@ -280,7 +280,8 @@ static int skip_settled(struct gone *gone, struct pending_removal *pending,
 {
     uint64_t due_ms = settled->removal.due_ms;
     bool is_trim = settled->removal.trimmed.length > 0;
-    if (settled->removal.is_behind_seals || (is_trim && pending->removal.trimmed.length == 0) ||
+    if (settled->removal.names.dots != pending->removal.names.dots ||
+        settled->removal.is_behind_seals || (is_trim && pending->removal.trimmed.length == 0) ||
         (due_ms != 0 && (kind_of(pending) != MEMBER_DUE || pending->removal.due_ms > due_ms))) {
         return 0;
     }

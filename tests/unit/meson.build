@@ -246,6 +246,7 @@ unit_tests += {
       'rows',
       'stamp',
       'sweep',
+      'sweep_dots',
       'ttl_list',
     ],
     'sources': files(

@@ -44,8 +44,7 @@ struct filter {
 
 struct draft_entry {
     struct glob *glob;
-    struct bytes text;
-    bool is_exact;
+    struct filter_entry names; // with the glob's simplest rule
     bool includes_dots;
 };
 
@@ -60,12 +59,28 @@ struct draft {
     const struct rights_list *within;
 };
 
+int filter_entry_compile(const struct filter_entry *entry, struct glob **glob_out,
+                         struct reason *reason)
+{
+    return entry->is_exact ? glob_of_name(entry->text, glob_out, reason)
+                           : glob_compile_with(entry->text, entry->dots, glob_out, reason);
+}
+
+int filter_entry_compare(const struct filter_entry *a, const struct filter_entry *b)
+{
+    int order = bytes_compare(a->text, b->text);
+    if (order != 0) {
+        return order;
+    }
+    return a->is_exact || b->is_exact ? (int)a->is_exact - (int)b->is_exact
+                                      : (int)a->dots - (int)b->dots;
+}
+
 static int draft_compare(const void *a, const void *b)
 {
     const struct draft_entry *left = a;
     const struct draft_entry *right = b;
-    int order = bytes_compare(left->text, right->text);
-    return order != 0 ? order : (int)left->is_exact - (int)right->is_exact;
+    return filter_entry_compare(&left->names, &right->names);
 }
 
 static void draft_deinit(struct draft *draft)
@@ -79,14 +94,14 @@ static void draft_deinit(struct draft *draft)
 static int draft_add(struct draft *draft, struct filter_entry entry, struct reason *reason)
 {
     struct draft_entry *added = &draft->entries[draft->count];
-    int err = entry.is_exact ? glob_of_name(entry.text, &added->glob, reason)
-                             : glob_compile(entry.text, &added->glob, reason);
+    int err = filter_entry_compile(&entry, &added->glob, reason);
     if (err) {
         return err;
     }
     bool is_everything = glob_is_everything(added->glob);
-    added->text = is_everything ? bytes_of_text("**") : entry.text;
-    added->is_exact = entry.is_exact;
+    added->names = (struct filter_entry){.text = is_everything ? bytes_of_text("**") : entry.text,
+                                         .is_exact = entry.is_exact,
+                                         .dots = glob_dot_rule(added->glob)};
     added->includes_dots = false;
     draft->count++;
     return 0;
@@ -111,7 +126,7 @@ static void draft_normalise(struct draft *draft)
         struct draft_entry *entry = &draft->entries[i];
         struct draft_entry *before = kept > 0 ? &draft->entries[kept - 1] : NULL;
         bool is_repeated = before && draft_compare(entry, before) == 0;
-        if (before && entry->is_exact && bytes_equal(entry->text, before->text) &&
+        if (before && entry->names.is_exact && bytes_equal(entry->names.text, before->names.text) &&
             glob_include_dots(before->glob)) {
             before->includes_dots = true;
             is_repeated = true;
@@ -162,14 +177,18 @@ static void draft_add_conditions(struct draft *draft, const struct filter_condit
     draft->attributes_count = kept;
 }
 
-// Entry by entry: 'e' for an exact name, 's' for a whole subtree or 'p' for a pattern, the text,
-// and a NUL, which no text has.
+// Entry by entry: 'e' for an exact name, 's' for a whole subtree or a letter for a pattern's
+// rule, the text, and a NUL, which no text has.
 static int key_append(struct buffer *key, const struct draft_entry *entry)
 {
-    const char *kind = entry->is_exact ? "e" : entry->includes_dots ? "s" : "p";
+    static const char *const rules[] = {
+        [DOTS_SKIPPED] = "p", [DOTS_MATCHED] = "d", [DOTS_MATCHED_BUT_LINKS] = "l"};
+    const char *kind = entry->names.is_exact  ? "e"
+                       : entry->includes_dots ? "s"
+                                              : rules[entry->names.dots];
     int err = buffer_append(key, bytes_of_text(kind));
     if (err == 0) {
-        err = buffer_append(key, entry->text);
+        err = buffer_append(key, entry->names.text);
     }
     if (err == 0) {
         err = buffer_append(key, bytes_of("", 1));
@@ -379,6 +398,16 @@ bool filter_matches(const struct filter *filter, struct bytes name)
 bool filter_is_every_name(const struct filter *filter)
 {
     return filter->is_every_name;
+}
+
+bool filter_depends_on_dots(const struct filter *filter)
+{
+    for (size_t i = 0; filter && i < filter->globs_count; i++) {
+        if (glob_dot_rule(filter->globs[i]) != DOTS_SKIPPED) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool filter_only_name(const struct filter *filter, struct bytes *name_out)

@@ -12,8 +12,16 @@ struct rights_list;
 
 struct filter_entry {
     struct bytes text;
-    bool is_exact; // a name, not a pattern
+    bool is_exact;      // a name, not a pattern
+    enum dot_rule dots; // of a pattern; a name ignores it
 };
+
+// Compiles a name, or a pattern with its rule. Errors as glob_compile_with and glob_of_name.
+int filter_entry_compile(const struct filter_entry *entry, struct glob **glob_out,
+                         struct reason *reason) MUST_CHECK;
+
+// Orders by text, then by kind and rule. Returns 0 only for entries that match the same names.
+int filter_entry_compare(const struct filter_entry *a, const struct filter_entry *b);
 
 struct filter_conditions {
     const struct attribute_match *attributes; // see attribute_matches_all
@@ -50,6 +58,9 @@ const struct attribute_match *filter_attributes(const struct filter *filter, uin
 
 // Whether every name (but the system's) matches.
 bool filter_is_every_name(const struct filter *filter);
+
+// Whether it has a pattern that would match other names under DOTS_SKIPPED. NULL has none.
+bool filter_depends_on_dots(const struct filter *filter);
 
 // Whether exactly one name matches. The name lives as long as the filter.
 bool filter_only_name(const struct filter *filter, struct bytes *name_out);

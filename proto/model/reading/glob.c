@@ -4,8 +4,8 @@
 //
 // Matching has two levels. Within a component, the last '*' passed is the only one that is ever
 // reconsidered (what an earlier one took cannot matter any more): p tokens against n bytes take at
-// most p x n steps. Across components, '**' may stop at several places, and as it must not pass a
-// component with a leading dot, the first place is not always a good one; so all of them are
+// most p x n steps. Across components, '**' may stop at several places, and as it may be unable to
+// pass a component with a leading dot, the first place is not always a good one; so all of them are
 // followed at once: a set of bits says which components of the pattern may come next, and each
 // component of the name leads from one set to the next. No pair of components is compared twice, so
 // the whole takes at most the sum of their products, pattern x name. Nothing recurs or allocates.
@@ -18,51 +18,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/utf8.h"
 #include "proto/model/events/namespace.h"
-
-enum token_kind {
-    TOKEN_LITERAL,   // `length` of the literals from `offset`
-    TOKEN_ANY,       // one character
-    TOKEN_STAR,      // any characters
-    TOKEN_CLASS,     // one of `length` of the ranges from `offset`
-    TOKEN_CLASS_NOT, // none of them
-};
-
-struct token {
-    uint16_t kind;
-    uint16_t offset;
-    uint16_t length;
-};
-
-struct component {
-    uint16_t token_first;
-    uint16_t tokens_count;
-    uint16_t literal_offset; // where it begins in the literals
-    bool is_double_star;
-    bool accepts_dot; // its first literal, before any wildcard but a '*', begins with a dot
-};
-
-struct range {
-    uint32_t low;
-    uint32_t high;
-};
-
-// One allocation. The literals hold the slashes too, so that their beginning is the prefix.
-struct glob {
-    bool is_everything;
-    bool is_exact;
-    bool is_system;
-    bool includes_dots; // it matches every name that has the prefix
-    uint16_t prefix_length;
-    uint16_t prefix_component; // the component that has the first wildcard
-    uint16_t components_count;
-    uint16_t tokens_count;
-    uint16_t ranges_count;
-    uint16_t literals_length;
-    struct range *ranges;
-    struct component *components;
-    struct token *tokens;
-    uint8_t *literals;
-};
+#include "proto/model/reading/glob_state.h"
 
 enum { STATE_WORDS = PATTERN_BYTES_MAX / 64 + 1 };
 static_assert(PATTERN_BYTES_MAX + 1 < STATE_WORDS * 64, "a bit for each component and the end");
@@ -322,9 +278,24 @@ static int parse(struct parser *parser)
         glob->prefix_length = glob->literals_length;
     }
     glob->is_system = namespace_is_system(bytes_of(glob->literals, glob->prefix_length));
-    glob->is_everything = bytes_equal(parser->pattern, bytes_of_text("**")) ||
-                          bytes_equal(parser->pattern, bytes_of_text("/**/*"));
     return 0;
+}
+
+static bool means_everything(struct bytes pattern)
+{
+    return bytes_equal(pattern, bytes_of_text("**")) ||
+           bytes_equal(pattern, bytes_of_text("/**/*"));
+}
+
+// Returns the lowest rule under which the parsed pattern matches the same names.
+static enum dot_rule simplest_rule(const struct glob *glob, enum dot_rule dots)
+{
+    if (glob->is_exact || glob->is_everything || glob->is_system ||
+        link_folder_has(glob->literals, glob->prefix_length)) {
+        return DOTS_SKIPPED; // no name of the system has a component with a leading dot
+    }
+    bool spares_links = glob_prefix_allows_links(glob) && glob->prefix_length < strlen(LINK_FOLDER);
+    return dots == DOTS_MATCHED_BUT_LINKS && !spares_links ? DOTS_MATCHED : dots;
 }
 
 static int pattern_validate(struct bytes pattern, struct reason *reason)
@@ -355,9 +326,21 @@ static int pattern_validate(struct bytes pattern, struct reason *reason)
 
 int glob_compile(struct bytes pattern, struct glob **glob_out, struct reason *reason)
 {
+    return glob_compile_with(pattern, DOTS_SKIPPED, glob_out, reason);
+}
+
+int glob_compile_with(struct bytes pattern, enum dot_rule dots, struct glob **glob_out,
+                      struct reason *reason)
+{
+    assert(dots <= DOTS_MATCHED_BUT_LINKS);
     int err = pattern_validate(pattern, reason);
     if (err) {
         return err;
+    }
+    bool is_everything = means_everything(pattern);
+    if (is_everything && dots == DOTS_MATCHED_BUT_LINKS) {
+        pattern = bytes_of_text("**"); // which also matches names without a slash
+        is_everything = false;
     }
     struct glob *glob = glob_new(pattern);
     if (!glob) {
@@ -369,6 +352,10 @@ int glob_compile(struct bytes pattern, struct glob **glob_out, struct reason *re
         glob_free(glob);
         return err;
     }
+    glob->is_everything = is_everything;
+    glob->dots = simplest_rule(glob, dots);
+    glob->includes_dots =
+        glob->dots != DOTS_SKIPPED && glob_is_subtree(glob) && !glob_prefix_allows_links(glob);
     *glob_out = glob;
     return 0;
 }
@@ -392,17 +379,19 @@ int glob_of_name(struct bytes name, struct glob **glob_out, struct reason *reaso
     return 0;
 }
 
-static bool is_subtree(const struct glob *glob)
-{
-    size_t last = glob->components_count - 1u;
-    return !glob->is_exact && glob->prefix_component == last &&
-           glob->components[last].is_double_star;
-}
-
 bool glob_include_dots(struct glob *glob)
 {
-    glob->includes_dots = is_subtree(glob);
-    return glob->includes_dots;
+    if (!glob_is_subtree(glob)) {
+        return false;
+    }
+    glob->includes_dots = true;
+    glob->dots = DOTS_SKIPPED;
+    return true;
+}
+
+enum dot_rule glob_dot_rule(const struct glob *glob)
+{
+    return glob->dots;
 }
 
 static bool class_holds(const struct glob *glob, const struct token *token, uint32_t character)
@@ -435,12 +424,12 @@ static size_t token_take(const struct glob *glob, const struct token *token, str
     return is_match ? step : 0;
 }
 
-static bool component_matches(const struct glob *glob, const struct component *component,
-                              struct bytes text)
+bool glob_component_matches(const struct glob *glob, const struct component *component,
+                            struct bytes text, bool skips_dots)
 {
     const struct token *token = glob->tokens + component->token_first;
     const struct token *end = token + component->tokens_count;
-    if (text.length > 0 && text.data[0] == '.') {
+    if (skips_dots && text.length > 0 && text.data[0] == '.') {
         if (!component->accepts_dot) {
             return false;
         }
@@ -488,7 +477,7 @@ static inline void add_state(const struct glob *glob, struct states *states, siz
 }
 
 // The states after component i of the pattern, in turn, has met this component of the name.
-static inline void step_state(const struct glob *glob, size_t i, struct bytes text,
+static inline void step_state(const struct glob *glob, size_t i, struct bytes text, bool skips_dots,
                               struct states *next)
 {
     if (i == glob->components_count) {
@@ -496,12 +485,12 @@ static inline void step_state(const struct glob *glob, size_t i, struct bytes te
     }
     const struct component *component = &glob->components[i];
     if (!component->is_double_star) {
-        if (component_matches(glob, component, text)) {
+        if (glob_component_matches(glob, component, text, skips_dots)) {
             add_state(glob, next, i + 1);
         }
         return;
     }
-    if (text.length > 0 && text.data[0] == '.') {
+    if (skips_dots && text.length > 0 && text.data[0] == '.') {
         return;
     }
     add_state(glob, next, i);
@@ -512,7 +501,7 @@ static inline void step_state(const struct glob *glob, size_t i, struct bytes te
 
 // Steps all states; false: none is left.
 static inline bool step_states(const struct glob *glob, struct states *states, size_t words,
-                               struct bytes text)
+                               struct bytes text, bool skips_dots)
 {
     struct states next;
     uint64_t any = 0;
@@ -521,7 +510,7 @@ static inline bool step_states(const struct glob *glob, struct states *states, s
     }
     for (size_t word = 0; word < words; word++) {
         for (uint64_t bits = states->words[word]; bits; bits &= bits - 1) {
-            step_state(glob, word * 64 + (size_t)__builtin_ctzll(bits), text, &next);
+            step_state(glob, word * 64 + (size_t)__builtin_ctzll(bits), text, skips_dots, &next);
         }
     }
     for (size_t word = 0; word < words; word++) {
@@ -532,8 +521,8 @@ static inline bool step_states(const struct glob *glob, struct states *states, s
 }
 
 // Inlined for a fixed number of words, of which one is nearly always enough.
-static inline __attribute__((always_inline)) bool components_match(const struct glob *glob,
-                                                                   struct bytes name, size_t words)
+static inline __attribute__((always_inline)) bool
+components_match(const struct glob *glob, struct bytes name, bool skips_dots, size_t words)
 {
     struct states states;
     for (size_t word = 0; word < words; word++) {
@@ -545,7 +534,7 @@ static inline __attribute__((always_inline)) bool components_match(const struct 
         const uint8_t *start = name.data + at;
         const uint8_t *slash = memchr(start, '/', name.length - at);
         size_t length = slash ? (size_t)(slash - start) : name.length - at;
-        if (!step_states(glob, &states, words, bytes_of(start, length)) || !slash) {
+        if (!step_states(glob, &states, words, bytes_of(start, length), skips_dots) || !slash) {
             break;
         }
         at += length + 1;
@@ -589,8 +578,24 @@ bool glob_matches(const struct glob *glob, struct bytes name)
     if (!end_may_match(glob, name)) {
         return false;
     }
-    return glob->components_count < 64 ? components_match(glob, name, 1)
-                                       : components_match(glob, name, STATE_WORDS);
+    bool is_link = link_folder_has(name.data, name.length);
+    if (is_link && glob->dots == DOTS_MATCHED_BUT_LINKS) {
+        return false;
+    }
+    bool skips_dots = is_link || glob->dots == DOTS_SKIPPED;
+    return glob->components_count < 64 ? components_match(glob, name, skips_dots, 1)
+                                       : components_match(glob, name, skips_dots, STATE_WORDS);
+}
+
+bool glob_pattern_skips_dots(struct bytes pattern, enum dot_rule dots)
+{
+    struct glob *glob;
+    if (dots != DOTS_SKIPPED || glob_compile_with(pattern, DOTS_MATCHED, &glob, NULL)) {
+        return dots == DOTS_SKIPPED;
+    }
+    bool differs = glob->dots != DOTS_SKIPPED;
+    glob_free(glob);
+    return differs;
 }
 
 bool glob_is_everything(const struct glob *glob)
@@ -630,171 +635,5 @@ bool glob_component_after_prefix(const struct glob *glob, size_t i,
             component_out->inner = literal;
         }
     }
-    return true;
-}
-
-// --- Comparing patterns --------------------------------------------------------------------------
-
-static struct bytes prefix_of(const struct glob *glob)
-{
-    bool ignored;
-    return glob_prefix(glob, &ignored);
-}
-
-static bool begins_with(struct bytes text, struct bytes prefix)
-{
-    return text.length >= prefix.length && memcmp(text.data, prefix.data, prefix.length) == 0;
-}
-
-// Whether `literal` has no wildcard, and `other` does not match its text.
-static bool component_excludes(const struct glob *glob, const struct component *literal,
-                               const struct glob *other_glob, const struct component *other)
-{
-    const struct token *token = &glob->tokens[literal->token_first];
-    return literal->tokens_count == 1 && token->kind == TOKEN_LITERAL &&
-           !component_matches(other_glob, other,
-                              bytes_of(glob->literals + token->offset, token->length));
-}
-
-// Compares the components from one end of the patterns, up to the first "**".
-static bool ends_may_overlap(const struct glob *a, const struct glob *b, bool is_from_back)
-{
-    for (size_t i = 0; i < a->components_count && i < b->components_count; i++) {
-        const struct component *x = &a->components[is_from_back ? a->components_count - 1 - i : i];
-        const struct component *y = &b->components[is_from_back ? b->components_count - 1 - i : i];
-        if (x->is_double_star || y->is_double_star) {
-            return true;
-        }
-        if (component_excludes(a, x, b, y) || component_excludes(b, y, a, x)) {
-            return false;
-        }
-    }
-    const struct glob *longer = a->components_count > b->components_count ? a : b;
-    size_t common = (longer == a ? b : a)->components_count;
-    size_t left = longer->components_count - common;
-    return left == 0 || longer->components[is_from_back ? left - 1 : common].is_double_star;
-}
-
-bool glob_may_overlap(const struct glob *a, const struct glob *b)
-{
-    if (a->is_exact || b->is_exact) {
-        return a->is_exact ? glob_matches(b, prefix_of(a)) : glob_matches(a, prefix_of(b));
-    }
-    if (a->is_system != b->is_system) {
-        return false;
-    }
-    if (a->is_everything || b->is_everything) {
-        return true;
-    }
-    return (begins_with(prefix_of(a), prefix_of(b)) || begins_with(prefix_of(b), prefix_of(a))) &&
-           ends_may_overlap(a, b, false) && ends_may_overlap(a, b, true);
-}
-
-static bool is_same_pattern(const struct glob *a, const struct glob *b)
-{
-    return a->components_count == b->components_count && a->tokens_count == b->tokens_count &&
-           a->ranges_count == b->ranges_count &&
-           bytes_equal(bytes_of(a->literals, a->literals_length),
-                       bytes_of(b->literals, b->literals_length)) &&
-           memcmp(a->components, b->components, a->components_count * sizeof *a->components) == 0 &&
-           memcmp(a->tokens, b->tokens, a->tokens_count * sizeof *a->tokens) == 0 &&
-           memcmp(a->ranges, b->ranges, a->ranges_count * sizeof *a->ranges) == 0;
-}
-
-bool glob_covers(const struct glob *outer, const struct glob *inner)
-{
-    if (inner->is_exact) {
-        return glob_matches(outer, prefix_of(inner));
-    }
-    if (outer->is_exact || outer->is_system != inner->is_system) {
-        return false;
-    }
-    if (outer->is_everything || inner->is_everything) {
-        return outer->is_everything;
-    }
-    if (outer->includes_dots || inner->includes_dots) {
-        return outer->includes_dots && begins_with(prefix_of(inner), prefix_of(outer));
-    }
-    if (is_same_pattern(outer, inner)) {
-        return true;
-    }
-    size_t last = outer->components_count - 1u;
-    if (!is_subtree(outer) || !begins_with(prefix_of(inner), prefix_of(outer))) {
-        return false;
-    }
-    for (size_t i = last; i < inner->components_count; i++) {
-        if (inner->components[i].accepts_dot) {
-            return false; // "**" does not match a component with a leading dot
-        }
-    }
-    return true;
-}
-
-// --- Skipping names ------------------------------------------------------------------------------
-
-// The first text after all names that begin with the first `length` bytes, which end with a slash.
-static struct glob_candidate after_subtree(struct bytes name, size_t length)
-{
-    assert(length > 0 && name.data[length - 1] == '/');
-    static_assert('/' + 1 == '0', "ASCII");
-    return (struct glob_candidate){.head = bytes_of(name.data, length - 1),
-                                   .end = bytes_of_text("0")};
-}
-
-// Compares the name, from `at` on, with a literal component and the slash after it, if it has one.
-// Returns false if they agree.
-static bool literal_skips(const struct glob *glob, size_t i, struct bytes name, size_t at,
-                          struct glob_candidate *candidate_out)
-{
-    const struct component *component = &glob->components[i];
-    bool is_last = i + 1 == glob->components_count;
-    size_t length = glob->tokens[component->token_first].length + !is_last;
-    struct bytes literal = bytes_of(glob->literals + component->literal_offset, length);
-    struct bytes rest = bytes_of(name.data + at, name.length - at);
-    if (is_last ? bytes_equal(rest, literal) : begins_with(rest, literal)) {
-        return false;
-    }
-    *candidate_out = bytes_compare(rest, literal) < 0
-                         ? (struct glob_candidate){.head = bytes_of(name.data, at), .tail = literal}
-                         : after_subtree(name, at);
-    return true;
-}
-
-// Up to the first "**", the components of the pattern and of the name pair up. The first pair that
-// does not match says what can be skipped.
-static struct glob_candidate candidate_inside_prefix(const struct glob *glob, struct bytes name)
-{
-    struct glob_candidate candidate = {.head = name};
-    size_t at = glob->components[glob->prefix_component].literal_offset;
-    for (size_t i = glob->prefix_component; !glob->components[i].is_double_star; i++) {
-        const struct component *component = &glob->components[i];
-        bool is_literal = component->tokens_count == 1 &&
-                          glob->tokens[component->token_first].kind == TOKEN_LITERAL;
-        if (is_literal && literal_skips(glob, i, name, at, &candidate)) {
-            break;
-        }
-        const uint8_t *slash = memchr(name.data + at, '/', name.length - at);
-        if (!slash) {
-            break;
-        }
-        struct bytes text = bytes_of(name.data + at, (size_t)(slash - name.data) - at);
-        at += text.length + 1;
-        if (i + 1 == glob->components_count || !component_matches(glob, component, text)) {
-            return after_subtree(name, at);
-        }
-    }
-    return candidate;
-}
-
-bool glob_next_candidate(const struct glob *glob, struct bytes name,
-                         struct glob_candidate *candidate_out)
-{
-    struct bytes prefix = prefix_of(glob);
-    if (glob->is_exact || !begins_with(name, prefix)) {
-        *candidate_out = (struct glob_candidate){.tail = prefix};
-        return bytes_compare(name, prefix) <= 0;
-    }
-    *candidate_out = glob->is_everything ? (struct glob_candidate){.head = name}
-                                         : candidate_inside_prefix(glob, name);
     return true;
 }

@@ -1,17 +1,31 @@
 // Namespace patterns. Case-sensitive: '*' and '?' match within one path component; '**' as a whole
 // component matches any number of components (none included; at the end it matches everything
-// below, not the name itself); [abc] [a-z] [!a] are classes; a leading dot of a component must be
-// matched literally; '\' takes the next character literally. '**' and '/**/*' match everything,
-// names without a slash and with dots included. Names that begin with "/$" are matched only by
-// patterns that themselves begin with "/$", and `/$weir/access` by its name alone.
+// below, not the name itself); [abc] [a-z] [!a] are classes; '\' takes the next character
+// literally. '**' and '/**/*' match everything, names without a slash and with dots included. Names
+// that begin with "/$" are matched only by patterns that themselves begin with "/$", and
+// `/$weir/access` by its name alone.
 #pragma once
 
 #include "proto/base/bytes.h"
 
 struct glob;
 
+// How wildcards treat a dot at the beginning of a component. The rule is chosen once, and is then
+// sent and stored with the pattern, so that a pattern means the same on every node and for ever.
+enum dot_rule {
+    DOTS_SKIPPED, // the dot must be matched literally; the only rule before FORMAT_DOTS
+    DOTS_MATCHED, // it is a character like any other, except in names below /.links
+    // For policies and their removals. As DOTS_MATCHED, but no name below /.links matches, not even
+    // "**", unless the pattern begins with "/.links".
+    DOTS_MATCHED_BUT_LINKS,
+};
+
 // Compiles a pattern. ERR_INVALID ("/**foo", "/***", an unclosed class, a trailing backslash,
 // empty, not UTF-8, control characters) or ERR_LIMIT, with a reason that shows the place.
+int glob_compile_with(struct bytes pattern, enum dot_rule dots, struct glob **glob_out,
+                      struct reason *reason) MUST_CHECK;
+
+// The same with DOTS_SKIPPED, for checking a pattern or finding its prefix.
 int glob_compile(struct bytes pattern, struct glob **glob_out, struct reason *reason) MUST_CHECK;
 
 // A glob that matches this name alone, whatever characters it has. Errors of namespace_validate.
@@ -25,6 +39,13 @@ void glob_free(struct glob *glob);
 
 // At most pattern x name steps, usually pattern + name: no pattern can make it slow.
 bool glob_matches(const struct glob *glob, struct bytes name);
+
+// Returns the lowest rule under which the pattern matches the same names. That is DOTS_SKIPPED for
+// a name, for everything, and below "/$" and /.links.
+enum dot_rule glob_dot_rule(const struct glob *glob);
+
+// Whether a valid pattern misses names because of its rule. Listings say so.
+bool glob_pattern_skips_dots(struct bytes pattern, enum dot_rule dots);
 
 // Whether it matches everything (but the system's names), without looking at them.
 bool glob_is_everything(const struct glob *glob);

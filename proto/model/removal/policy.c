@@ -15,6 +15,7 @@ enum {
     FLAG_DONE_BY = 1 << 0,
     // Replaces the flag of `done_by`, which such a policy has too.
     FLAG_AFTER_DONE = 1 << 1,
+    FLAG_DOTS = 1 << 2, // DOTS_MATCHED_BUT_LINKS
 };
 
 bool policy_has_limit(const struct policy *policy)
@@ -141,10 +142,11 @@ static bool take_done_by(struct bytes *rest, bool has_after_done, struct policy 
 
 int policy_encode(const struct policy *policy, struct buffer *out)
 {
-    assert(policy->glob.length <= UINT16_MAX);
+    assert(policy->glob.length <= UINT16_MAX && policy->dots != DOTS_MATCHED);
     bool has_done_by = policy->done_by.length > 0;
     uint8_t flag = policy->keep_after_done_ms != 0 ? FLAG_AFTER_DONE : FLAG_DONE_BY;
-    uint8_t fixed[FIXED_LENGTH] = {POLICY_VERSION, has_done_by ? flag : 0};
+    uint8_t fixed[FIXED_LENGTH] = {
+        POLICY_VERSION, (has_done_by ? flag : 0) | (policy->dots != DOTS_SKIPPED ? FLAG_DOTS : 0)};
     store_be16(fixed + 2, (uint16_t)policy->glob.length);
     store_be64(fixed + 4, policy->age_ms);
     store_be64(fixed + 12, policy->events);
@@ -171,6 +173,7 @@ int policy_next(struct bytes *rest, struct policy *policy_out)
     }
     struct policy policy = {
         .glob = bytes_of(at + FIXED_LENGTH, load_be16(at + 2)),
+        .dots = at[1] & FLAG_DOTS ? DOTS_MATCHED_BUT_LINKS : DOTS_SKIPPED,
         .age_ms = load_be64(at + 4),
         .events = load_be64(at + 12),
         .bytes = load_be64(at + 20),

@@ -5,11 +5,13 @@
 // The encoding, big-endian: u8 version (1), u8 flags, u16 length of the glob, u64 age, u64
 // events, u64 bytes, u64 last, the glob. With flag 1 there follow: u64 keep, u16 length of
 // `done_by`, u16 length of `obstacle`, and these two. Flag 2 replaces flag 1, and adds
-// u64 keep-after-done at the end. In an event, further bytes are ignored.
+// u64 keep-after-done at the end. Flag 4 means DOTS_MATCHED_BUT_LINKS. In an event, further bytes
+// are ignored.
 #pragma once
 
 #include "proto/base/bytes.h"
 #include "proto/model/events/event_id.h"
+#include "proto/model/reading/filter.h"
 
 #define RETENTION_NAMESPACE "/$weir/retention"
 
@@ -19,7 +21,8 @@ enum { POLICY_LAST_MAX = 65536, POLICY_DONE_BY_MAX = 16 };
 
 // A limit of 0 is not set.
 struct policy {
-    struct bytes glob; // a view
+    struct bytes glob;  // a view
+    enum dot_rule dots; // of the glob; not DOTS_MATCHED
     uint64_t age_ms;
     uint64_t events; // of all matching namespaces together
     uint64_t bytes;  // of all matching namespaces together, uncompressed
@@ -31,6 +34,12 @@ struct policy {
     uint64_t keep_after_done_ms;
     struct bytes obstacle; // a view; only in a list: why `done_by` removes nothing now, or empty
 };
+
+// Returns the glob with its rule, as the policy's removals have it.
+static inline struct filter_entry policy_names(const struct policy *policy)
+{
+    return (struct filter_entry){.text = policy->glob, .dots = policy->dots};
+}
 
 bool policy_has_limit(const struct policy *policy);
 

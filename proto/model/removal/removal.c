@@ -18,7 +18,8 @@ enum {
     FLAG_ERASURE = 1 << 1,
     FLAG_BEHIND_SEALS = 1 << 2,
     FLAG_TRIM = 1 << 3,
-    FLAGS_KNOWN = FLAG_EXACT | FLAG_ERASURE | FLAG_BEHIND_SEALS | FLAG_TRIM,
+    FLAG_DOTS = 1 << 4, // DOTS_MATCHED_BUT_LINKS
+    FLAGS_KNOWN = FLAG_EXACT | FLAG_ERASURE | FLAG_BEHIND_SEALS | FLAG_TRIM | FLAG_DOTS,
 };
 
 void removal_deinit(struct removal *removal)
@@ -70,11 +71,13 @@ int removal_encode(const struct removal *removal, struct buffer *out)
     if (is_too_large(position)) {
         return ERR_LIMIT;
     }
+    assert(removal->names.dots != DOTS_MATCHED);
+    bool has_dots = !removal->names.is_exact && removal->names.dots != DOTS_SKIPPED;
     uint8_t head[HEAD_LENGTH] = {
         REMOVAL_VERSION,
         (removal->names.is_exact ? FLAG_EXACT : 0) | (removal->is_erasure ? FLAG_ERASURE : 0) |
             (removal->is_behind_seals ? FLAG_BEHIND_SEALS : 0) |
-            (removal->trimmed.length > 0 ? FLAG_TRIM : 0),
+            (removal->trimmed.length > 0 ? FLAG_TRIM : 0) | (has_dots ? FLAG_DOTS : 0),
     };
     assert(removal->names.text.length <= UINT16_MAX);
     assert(removal->trimmed.length == 0 || removal->details.length == 0);
@@ -107,11 +110,15 @@ int removal_decode(struct bytes data, struct removal *removal_out)
     }
     struct removal removal = {
         .names = {.text = bytes_of(data.data + HEAD_LENGTH, load_be16(data.data + 2)),
-                  .is_exact = data.data[1] & FLAG_EXACT},
+                  .is_exact = data.data[1] & FLAG_EXACT,
+                  .dots = data.data[1] & FLAG_DOTS ? DOTS_MATCHED_BUT_LINKS : DOTS_SKIPPED},
         .due_ms = load_be64(data.data + 4),
         .is_behind_seals = data.data[1] & FLAG_BEHIND_SEALS,
         .is_erasure = data.data[1] & FLAG_ERASURE,
     };
+    if (removal.names.is_exact && removal.names.dots != DOTS_SKIPPED) {
+        return ERR_INVALID;
+    }
     struct reason ignored;
     int err = is_of_timers(&removal) ? namespace_validate(removal.names.text, &ignored)
                                      : removal_names_check(&removal.names, &ignored);
@@ -189,6 +196,9 @@ bool removal_covers(const struct removal *later, const struct removal *earlier)
 {
     assert(later->names.is_exact == earlier->names.is_exact &&
            bytes_equal(later->names.text, earlier->names.text));
+    if (later->names.dots != earlier->names.dots) {
+        return false; // each rule matches names that the other does not
+    }
     if (later->due_ms != 0 && (earlier->due_ms == 0 || earlier->due_ms > later->due_ms)) {
         return false;
     }

@@ -16,7 +16,7 @@
 #define REMOVALS_NAMESPACE "/$weir/removals"
 
 struct removal {
-    struct filter_entry names; // a view
+    struct filter_entry names; // a view; its rule is not DOTS_MATCHED
     struct position position;  // owned
     uint64_t due_ms;           // if not 0, only events whose time to live had ended by then
     // The position lies behind the seals of retired actors. Only a node that kept such events must
@@ -56,7 +56,7 @@ static inline bool removal_has_list(const struct removal *removal)
 // Returns the bits of those of `count` events from `first` on that lie inside the position.
 uint64_t removal_positions(const struct removal *removal, struct event_id first, unsigned count);
 
-// Whether the removal's name or pattern matches. `glob` is compiled from its pattern, and is NULL
+// Whether the removal's name or pattern matches. `glob` is from filter_entry_compile, and is NULL
 // if it has an exact name.
 bool removal_matches_name(const struct removal *removal, const struct glob *glob,
                           struct bytes name);
@@ -66,6 +66,7 @@ bool removal_matches(const struct removal *removal, const struct glob *glob,
                      const struct event *event, uint64_t timestamp_ms);
 
 // Whether `later` takes every event that `earlier` takes. Both must have the same name or pattern.
+// It is false if their patterns have different rules.
 bool removal_covers(const struct removal *later, const struct removal *earlier);
 
 // Lowers the position until it has no event of that actor above `last`. Returns whether it had one.

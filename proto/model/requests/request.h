@@ -66,6 +66,7 @@ enum feature {
     FEATURE_QUEUES = 1 << 10,      // a node that announces it knows timers, pauses and rate limits
     FEATURE_ADMINISTERS = 1 << 11, // moves no events, so a full node may give it a reserved place
     FEATURE_ONCE = 1 << 12,        // a node that announces it knows tags and local keys
+    FEATURE_DOTS = 1 << 13,        // a node announces it from FORMAT_DOTS on: send DOTS_MATCHED
 };
 
 enum { TOKEN_LENGTH = 32 };
@@ -227,6 +228,7 @@ struct request_neighbor {
 struct request_namespaces {
     struct request_after after;
     struct bytes pattern;    // empty: everything
+    enum dot_rule dots;      // of the pattern
     struct bytes after_name; // names behind this one, in byte order; empty: from the first
     struct bytes last_name;  // not on the wire: names up to this one; empty: to the last
     uint32_t page_max;       // 0: NAMESPACES_PAGE_MAX
@@ -488,7 +490,7 @@ enum retention_request_kind {
 
 struct request_retention {
     enum retention_request_kind which;
-    struct policy policy;  // to be checked: policy_check
+    struct policy policy;  // to be checked: policy_check; the node chooses its `dots`
     bool is_dry_run;       // SET: count the events that would go, and change nothing
     bool lists_done_by;    // LIST: the client can read rows with `done_by`
     bool lists_after_done; // LIST: and also rows with `keep_after_done_ms`

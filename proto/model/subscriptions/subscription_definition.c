@@ -19,6 +19,9 @@ enum {
     FLAG_PACING = 1 << 5,
     FLAG_NO_DELAY = 1 << 6, // only in a node's memory: events and rows carry it elsewhere
     FLAGS_KNOWN = (1 << 7) - 1,
+    KIND_PATTERN = 0, // of an entry
+    KIND_NAME = 1,
+    KIND_DOT_PATTERN = 2, // with DOTS_MATCHED
     DEFAULT_ATTEMPTS = 10,
     DEFAULT_ACK_WAIT_MS = 30000,
     DEFAULT_CHECKPOINT_EVERY = 1000,
@@ -121,6 +124,37 @@ int subscription_definition_check(const struct subscription_definition *definiti
             "ack wait, checkpoint every, checkpoint after and queue must be at least 1");
     }
     return check_pacing(definition, reason);
+}
+
+void subscription_definition_set_dots(struct subscription_definition *definition,
+                                      enum dot_rule dots)
+{
+    assert(dots == DOTS_SKIPPED || dots == DOTS_MATCHED);
+    for (uint32_t i = 0; i < definition->entries_count; i++) {
+        struct filter_entry *entry = &definition->entries[i];
+        entry->dots = entry->is_exact ? DOTS_SKIPPED : dots;
+    }
+}
+
+enum dot_rule subscription_definition_dots(const struct subscription_definition *definition)
+{
+    for (uint32_t i = 0; i < definition->entries_count; i++) {
+        if (!definition->entries[i].is_exact && definition->entries[i].dots != DOTS_SKIPPED) {
+            return DOTS_MATCHED;
+        }
+    }
+    return DOTS_SKIPPED;
+}
+
+bool subscription_definition_skips_dots(const struct subscription_definition *definition)
+{
+    for (uint32_t i = 0; i < definition->entries_count; i++) {
+        const struct filter_entry *entry = &definition->entries[i];
+        if (!entry->is_exact && glob_pattern_skips_dots(entry->text, entry->dots)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static bool has_match(const struct subscription_definition *definition,
@@ -278,7 +312,10 @@ int subscription_definition_encode(const struct subscription_definition *definit
     at = store_text(at + FIXED_LENGTH, definition->key_attribute);
     for (uint32_t i = 0; i < definition->entries_count; i++) {
         const struct filter_entry *entry = &definition->entries[i];
-        at[0] = entry->is_exact;
+        assert(entry->dots != DOTS_MATCHED_BUT_LINKS);
+        at[0] = entry->is_exact               ? KIND_NAME
+                : entry->dots == DOTS_MATCHED ? KIND_DOT_PATTERN
+                                              : KIND_PATTERN;
         store_be16(at + 1, (uint16_t)entry->text.length);
         at = store_text(at + ENTRY_HEAD_LENGTH, entry->text);
     }
@@ -335,11 +372,12 @@ static bool take_entries(struct bytes *rest, struct subscription_definition *def
     for (uint32_t i = 0; i < definition->entries_count; i++) {
         struct filter_entry *entry = &definition->entries[i];
         struct bytes head;
-        if (!take(rest, ENTRY_HEAD_LENGTH, &head) || head.data[0] > 1 ||
+        if (!take(rest, ENTRY_HEAD_LENGTH, &head) || head.data[0] > KIND_DOT_PATTERN ||
             !take(rest, load_be16(head.data + 1), &entry->text)) {
             return false;
         }
-        entry->is_exact = head.data[0];
+        entry->is_exact = head.data[0] == KIND_NAME;
+        entry->dots = head.data[0] == KIND_DOT_PATTERN ? DOTS_MATCHED : DOTS_SKIPPED;
     }
     return true;
 }

@@ -57,6 +57,18 @@ void subscription_definition_init(struct subscription_definition *definition);
 int subscription_definition_check(const struct subscription_definition *definition,
                                   struct reason *reason) MUST_CHECK;
 
+// Gives every pattern this rule, which is DOTS_SKIPPED or DOTS_MATCHED.
+void subscription_definition_set_dots(struct subscription_definition *definition,
+                                      enum dot_rule dots);
+
+// Returns DOTS_MATCHED if a pattern has that rule. Such a definition needs FORMAT_DOTS.
+enum dot_rule subscription_definition_dots(const struct subscription_definition *definition);
+
+// Whether a pattern misses names because of its rule (glob_pattern_skips_dots).
+bool subscription_definition_skips_dots(const struct subscription_definition *definition);
+
+// The patterns' rules do not count, so a repeated creation finds the subscription with its own
+// rule.
 bool subscription_definition_equal(const struct subscription_definition *a,
                                    const struct subscription_definition *b);
 

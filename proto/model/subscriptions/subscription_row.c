@@ -7,7 +7,7 @@
 enum { FIXED_LENGTH = 104, CONSUMER_LENGTH = 39 };
 
 // Released clients refuse a definition with an unknown flag, but ignore such a flag of the row.
-enum { FLAG_NUMBERED = 1 << 1, FLAG_NO_DELAY = 1 << 5 };
+enum { FLAG_NUMBERED = 1 << 1, FLAG_NO_DELAY = 1 << 5, FLAG_DOTS = 1 << 6 };
 
 // A row cannot grow, so the upper bits of its flags hold the number of delayed events.
 enum { DELAYED_SHIFT = 14, DELAYED_MAX = UINT32_MAX >> DELAYED_SHIFT };
@@ -55,11 +55,13 @@ static void drop_subtree_marks(struct subscription_definition *definition)
     uint32_t kept = 0;
     for (uint32_t i = 0; i < definition->entries_count; i++) {
         struct filter_entry entry = definition->entries[i];
-        const struct filter_entry *before = kept > 0 ? &definition->entries[kept - 1] : NULL;
+        struct filter_entry *before = kept > 0 ? &definition->entries[kept - 1] : NULL;
         bool is_mark = before && entry.is_exact && !before->is_exact &&
                        bytes_equal(entry.text, before->text) && entry.text.length > 3 &&
                        memcmp(entry.text.data + entry.text.length - 3, "/**", 3) == 0;
-        if (!is_mark) {
+        if (is_mark) {
+            before->dots = DOTS_MATCHED;
+        } else {
             definition->entries[kept++] = entry;
         }
     }
@@ -79,6 +81,10 @@ int subscription_row_append(struct buffer *out, const struct subscription_row *r
     sent.flags |= row->definition.backoff.is_none ? FLAG_NO_DELAY : 0U;
     sent.definition.is_numbered = sent.definition.backoff.is_none = false;
     drop_subtree_marks(&sent.definition);
+    bool matches_dots = subscription_definition_dots(&sent.definition) == DOTS_MATCHED &&
+                        !subscription_definition_skips_dots(&sent.definition);
+    sent.flags |= matches_dots ? FLAG_DOTS : 0U;
+    subscription_definition_set_dots(&sent.definition, DOTS_SKIPPED);
     store_fixed(out->data + out->length, &sent);
     out->length += FIXED_LENGTH;
     err = buffer_append(out, row->name);
@@ -139,7 +145,9 @@ int subscription_row_next(struct bytes *rest, struct subscription_row *row_out)
     }
     row.definition.is_numbered = row.flags & FLAG_NUMBERED;
     row.definition.backoff.is_none = row.flags & FLAG_NO_DELAY;
-    row.flags &= ~(uint32_t)(FLAG_NUMBERED | FLAG_NO_DELAY);
+    subscription_definition_set_dots(&row.definition,
+                                     row.flags & FLAG_DOTS ? DOTS_MATCHED : DOTS_SKIPPED);
+    row.flags &= ~(uint32_t)(FLAG_NUMBERED | FLAG_NO_DELAY | FLAG_DOTS);
     if (subscription_definition_check(&row.definition, NULL)) {
         return ERR_INVALID;
     }

@@ -7,7 +7,7 @@
 enum subscription_row_flag {
     // The node coordinates it or has asked who does; without it what stands below is 0.
     SUBSCRIPTION_ROW_COORDINATED = 1 << 0,
-    // Bits 1 and 5 belong to the encoding; see subscription_row.c.
+    // Bits 1, 5 and 6 belong to the encoding; see subscription_row.c.
     // The lag is 0, but there may be events that are not done.
     SUBSCRIPTION_ROW_LAG_UNKNOWN = 1 << 2,
     // It has GROUP_OPEN_MAX unfinished events, and reads no further until some are done.
@@ -21,7 +21,7 @@ enum { SUBSCRIPTION_ROW_TUNED_SHIFT = 8 };
 struct subscription_row {
     struct bytes name;
     struct event_id generation;
-    struct subscription_definition definition;
+    struct subscription_definition definition; // decoded, all of its patterns have the same rule
     struct bytes cursor;       // of its position, encoded: the vector without what is above it
     uint64_t lag_events;       // wanted, held here and not done
     uint64_t lag_ms;           // how old the oldest of them is

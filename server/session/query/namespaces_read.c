@@ -7,7 +7,7 @@ int namespaces_read_prepare(struct read *read, struct filter **filter_out,
                             const struct session *session, const struct request_namespaces *request,
                             struct reason *reason)
 {
-    const struct filter_entry pattern = {.text = request->pattern};
+    const struct filter_entry pattern = {.text = request->pattern, .dots = request->dots};
     bool has_pattern = pattern.text.length > 0;
     read_init(read, READ_NAMESPACES);
     read->namespaces.page_max = request->page_max > 0 && request->page_max < NAMESPACES_PAGE_MAX

@@ -25,6 +25,7 @@ static void assert_same_filter(const struct filter_entry *a, uint32_t a_count,
     ck_assert_uint_eq(a_count, b_count);
     for (uint32_t i = 0; i < a_count; i++) {
         ck_assert_int_eq(a[i].is_exact, b[i].is_exact);
+        ck_assert_int_eq(a[i].dots, b[i].dots);
         assert_same_bytes(a[i].text, b[i].text);
     }
 }
@@ -188,6 +189,7 @@ static void assert_same_namespaces(const struct request_namespaces *a,
 {
     assert_same_after(&a->after, &b->after);
     assert_same_bytes(a->pattern, b->pattern);
+    ck_assert_int_eq(a->dots, b->dots);
     assert_same_bytes(a->after_name, b->after_name);
     ck_assert_uint_eq(a->page_max, b->page_max);
 }

@@ -66,6 +66,7 @@ static uint32_t filter(struct sample *sample, struct filter_entry *entries)
     for (uint32_t i = 0; i < count; i++) {
         size_t length = random_below(&sample->random, 300);
         entries[i] = (struct filter_entry){.text = keep(sample, length), .is_exact = toss(sample)};
+        entries[i].dots = !entries[i].is_exact && toss(sample) ? DOTS_MATCHED : DOTS_SKIPPED;
     }
     return count;
 }
@@ -301,6 +302,7 @@ static void sample_namespaces(struct sample *sample, struct request_namespaces *
     *namespaces = (struct request_namespaces){
         .after = after(sample),
         .pattern = bytes_up_to(sample, PATTERN_BYTES_MAX),
+        .dots = toss(sample) ? DOTS_MATCHED : DOTS_SKIPPED,
         .after_name = bytes_up_to(sample, NAMESPACE_BYTES_MAX),
         .page_max = number32(sample),
     };

@@ -370,7 +370,7 @@ START_TEST(what_comes_from_a_later_version_is_unsupported)
         "94 04 07 c0 81 00 01",                       // option 0
         "94 04 07 c0 81 09 01",                       // option 9
         "94 04 07 c0 81 cf 8000000000000001 01",
-        "94 04 07 c0 81 01 91 92 02 a161", // kind of a filter's entry
+        "94 04 07 c0 81 01 91 92 03 a161", // kind of a filter's entry
         "94 04 07 c0 81 02 91 07",         // start
         "94 04 07 c0 81 02 92 07 01",      // start
         "94 04 07 c0 81 03 91 03",         // end

@@ -9,7 +9,8 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/proto/model/sample_event.h"
 
-// Entries separated by blanks; '=' in front of one makes it an exact name.
+// Entries separated by blanks; '=' in front of one makes it an exact name, and '+' gives it
+// DOTS_MATCHED.
 static struct filter *filter_of(const char *text)
 {
     struct filter_entry entries[PATTERNS_MAX];
@@ -18,8 +19,11 @@ static struct filter *filter_of(const char *text)
         const char *blank = strchr(text, ' ');
         size_t length = blank ? (size_t)(blank - text) : strlen(text);
         bool is_exact = *text == '=';
-        entries[count++] = (struct filter_entry){
-            .text = bytes_of(text + is_exact, length - is_exact), .is_exact = is_exact};
+        size_t mark = is_exact || *text == '+';
+        entries[count++] =
+            (struct filter_entry){.text = bytes_of(text + mark, length - mark),
+                                  .is_exact = is_exact,
+                                  .dots = *text == '+' ? DOTS_MATCHED : DOTS_SKIPPED};
         text += length + (blank != NULL);
     }
     struct filter *filter = NULL;
@@ -72,6 +76,23 @@ static void assert_same_key(const char *left, const char *right, bool expected)
     filter_unref(a);
     filter_unref(b);
 }
+
+// Cursors contain a hash of these keys.
+START_TEST(the_rule_is_in_the_key_only_where_it_matters)
+{
+    struct filter *old = filter_of("/a/* =/b");
+    struct filter *new = filter_of("+/a/* =/b");
+    ck_assert(bytes_equal(filter_key(old), bytes_of("p/a/*\0e/b", 10)));
+    ck_assert_uint_ne(filter_names_hash(old), filter_names_hash(new));
+    ck_assert(!filter_depends_on_dots(old) && filter_depends_on_dots(new));
+    filter_unref(old);
+    filter_unref(new);
+    assert_same_key("+** +/$weir/**", "** /$weir/**", true);
+    assert_same_key("+/a +/.links/*", "/a /.links/*", true);
+    assert_same_key("+/a/** =/a/**", "/a/** =/a/**", true);
+    ck_assert(matches("/a/* +/a/*", "/a/.b") && !matches("/a/* +/b/*", "/a/.b"));
+}
+END_TEST
 
 START_TEST(equal_filters_have_equal_keys)
 {
@@ -368,6 +389,7 @@ int main(void)
     Suite *suite = suite_create("filter");
     suite_add(suite, matches_what_any_entry_matches);
     suite_add(suite, everything_does_not_include_the_systems_names);
+    suite_add(suite, the_rule_is_in_the_key_only_where_it_matters);
     suite_add(suite, equal_filters_have_equal_keys);
     suite_add(suite, globs_are_the_entries);
     suite_add(suite, wrong_entries_are_refused_with_a_reason);

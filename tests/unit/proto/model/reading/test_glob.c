@@ -7,16 +7,21 @@
 #include "tests/unit/check_main.h"
 #include "tests/unit/sample_bytes.h"
 
-static struct glob *compile(struct bytes pattern)
+static struct glob *compile_with(struct bytes pattern, enum dot_rule dots)
 {
     struct bytes copy = exact_copy(pattern);
     struct glob *glob = NULL;
     struct reason reason = {0};
-    int err = glob_compile(copy, &glob, &reason);
+    int err = glob_compile_with(copy, dots, &glob, &reason);
     ck_assert_msg(err == 0, "%.*s: %s", (int)pattern.length, (const char *)pattern.data,
                   reason.text);
     exact_free(copy);
     return glob;
+}
+
+static struct glob *compile(struct bytes pattern)
+{
+    return compile_with(pattern, DOTS_SKIPPED);
 }
 
 static bool matches(const struct glob *glob, struct bytes name)
@@ -302,6 +307,59 @@ START_TEST(a_name_as_a_glob_matches_itself_alone)
 }
 END_TEST
 
+START_TEST(each_rule_has_its_own_matches)
+{
+    // Whether it matches under DOTS_SKIPPED, DOTS_MATCHED and DOTS_MATCHED_BUT_LINKS.
+    static const char *const cases[][3] = {
+        {"/users/**", "/users/.bob", "nyy"},
+        {"/users/**", "/users/.bob/a/..", "nyy"},
+        {"/users/**", "/users", "nnn"},
+        {"/users/*", "/users/.", "nyy"},
+        {"/users/?bob", "/users/.bob", "nyy"},
+        {"/users/[!a]bob", "/users/.bob", "nyy"},
+        {"/*.a", "/.b.a", "nyy"},
+        {"/*.a", "/.a", "yyy"},
+        {"/**/x", "/.a/.b/x", "nyy"},
+        {"/**", "/.links", "nyy"},
+        {"/**", "/.linksy/x", "nyy"},
+        {"/**", "/a/.links/x", "nyy"},
+        {"/**", "/.links/x", "nnn"},
+        {"/*/x", "/.links/x", "nnn"},
+        {"**", "/.links/x", "yyn"},
+        {"/**/*", "/.links/x", "yyn"},
+        {"/.*/**", "/.links/x", "yyn"},
+        {"/.link?/x", "/.links/x", "yyn"},
+        {"/.links*/x", "/.links/x", "yyy"},
+        {"/.links/*", "/.links/x", "yyy"},
+        {"/.links/*", "/.links/.x", "nnn"},
+        {"/.links/x", "/.links/x", "yyy"},
+        {"**", "plain", "yyy"},
+        {"/**/*", ".plain", "yyy"},
+        {"**", "/$weir/removals", "nnn"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        for (unsigned dots = 0; dots <= DOTS_MATCHED_BUT_LINKS; dots++) {
+            struct glob *glob = compile_with(bytes_of_text(cases[i][0]), dots);
+            ck_assert_msg(matches(glob, bytes_of_text(cases[i][1])) == (cases[i][2][dots] == 'y'),
+                          "%s and %s under rule %u", cases[i][0], cases[i][1], dots);
+            glob_free(glob);
+        }
+    }
+}
+END_TEST
+
+START_TEST(only_a_pattern_that_misses_names_skips_dots)
+{
+    static const char *const same[] = {"**", "/**/*", "/a", "/a\\*", "/$weir/**", "/.links/*"};
+    for (size_t i = 0; i < sizeof same / sizeof *same; i++) {
+        ck_assert_msg(!glob_pattern_skips_dots(bytes_of_text(same[i]), DOTS_SKIPPED), "%s",
+                      same[i]);
+    }
+    ck_assert(glob_pattern_skips_dots(bytes_of_text("/a/*"), DOTS_SKIPPED));
+    ck_assert(!glob_pattern_skips_dots(bytes_of_text("/a/*"), DOTS_MATCHED));
+}
+END_TEST
+
 // The slow and simple matcher: recursion that tries everything, for ASCII and classes without
 // slashes.
 
@@ -353,36 +411,41 @@ static const char *slow_rest(const char *text)
     return slash ? slash + 1 : NULL;
 }
 
-static bool slow_components(const char *pattern, const char *name)
+static bool slow_components(const char *pattern, const char *name, bool skips_dots)
 {
     if (!pattern || !name) {
         return !pattern && !name;
     }
     bool is_double_star = strncmp(pattern, "**", 2) == 0;
     if (!is_double_star) {
-        return slow_component(pattern, name, true) &&
-               slow_components(slow_rest(pattern), slow_rest(name));
+        return slow_component(pattern, name, skips_dots) &&
+               slow_components(slow_rest(pattern), slow_rest(name), skips_dots);
     }
     const char *behind = slow_rest(pattern);
-    if (behind && slow_components(behind, name)) {
+    if (behind && slow_components(behind, name, skips_dots)) {
         return true;
     }
-    if (*name == '.') {
+    if (skips_dots && *name == '.') {
         return false;
     }
     const char *rest = slow_rest(name);
-    return (!behind && !rest) || slow_components(pattern, rest);
+    return (!behind && !rest) || slow_components(pattern, rest, skips_dots);
 }
 
-static bool slow_matches(const char *pattern, const char *name)
+static bool slow_matches(const char *pattern, enum dot_rule dots, const char *name)
 {
+    bool is_link = strncmp(name, "/.links/", 8) == 0;
+    if (is_link && dots == DOTS_MATCHED_BUT_LINKS && strncmp(pattern, "/.links", 7) != 0) {
+        return false;
+    }
     if (strncmp(name, "/$", 2) == 0 && strncmp(pattern, "/$", 2) != 0) { // no "\\$" among pieces
         return false;
     }
     if (strcmp(pattern, "**") == 0 || strcmp(pattern, "/**/*") == 0) {
         return true;
     }
-    return slow_components(pattern, name);
+    bool is_system = strncmp(name, "/$", 2) == 0;
+    return slow_components(pattern, name, is_link || is_system || dots == DOTS_SKIPPED);
 }
 
 static void append_random(char *text, struct random *random, const char *const *pieces,
@@ -393,8 +456,8 @@ static void append_random(char *text, struct random *random, const char *const *
 
 static void random_pattern(struct random *random, char text[128])
 {
-    static const char *const pieces[] = {"a",    "b",   ".",     "*", "?", "[ab]",
-                                         "[!a]", "\\*", "[.-b]", "a", "*", "$"};
+    static const char *const pieces[] = {"a",   "b",     ".", "*", "?", "[ab]",   "[!a]",
+                                         "\\*", "[.-b]", "a", "*", "$", ".links", ".*"};
     text[0] = '\0';
     size_t components = 1 + random_below(random, 5);
     for (size_t i = 0; i < components; i++) {
@@ -425,11 +488,16 @@ static void random_name(struct random *random, char text[128])
     text[0] = '\0';
     size_t length = 1 + random_below(random, 10);
     if (random_below(random, 2) == 0) {
-        strncat(text, "/", 2);
+        strncat(text, random_below(random, 4) == 0 ? "/.links/" : "/", 9);
     }
     for (size_t i = 0; i < length; i++) {
         append_random(text, random, pieces, sizeof pieces / sizeof pieces[0]);
     }
+}
+
+static enum dot_rule random_rule(struct random *random)
+{
+    return (enum dot_rule)random_below(random, DOTS_MATCHED_BUT_LINKS + 1);
 }
 
 START_TEST(matches_as_a_slow_and_simple_matcher_does)
@@ -441,12 +509,14 @@ START_TEST(matches_as_a_slow_and_simple_matcher_does)
         char pattern[128];
         char name[128];
         random_pattern(&random, pattern);
-        struct glob *glob = compile(bytes_of_text(pattern));
+        enum dot_rule dots = random_rule(&random);
+        struct glob *glob = compile_with(bytes_of_text(pattern), dots);
         for (unsigned k = 0; k < 20; k++) {
             random_name(&random, name);
-            bool expected = slow_matches(pattern, name);
+            bool expected = slow_matches(pattern, dots, name);
             if (matches(glob, bytes_of_text(name)) != expected) {
-                ck_abort_msg("%s %s %s", pattern, expected ? "misses" : "matches", name);
+                ck_abort_msg("%s %s %s under rule %u", pattern, expected ? "misses" : "matches",
+                             name, dots);
             }
             matched += expected;
         }
@@ -511,7 +581,7 @@ START_TEST(a_search_skips_no_name_that_matches)
     for (unsigned round = 0; round < test_rounds(1000); round++) {
         char pattern[128];
         random_pattern(&random, pattern);
-        struct glob *glob = compile(bytes_of_text(pattern));
+        struct glob *glob = compile_with(bytes_of_text(pattern), random_rule(&random));
         const char *next_match = NULL;
         for (size_t i = NAMES; i-- > 0;) {
             char candidate[256];
@@ -553,6 +623,28 @@ START_TEST(patterns_are_compared_without_names)
 }
 END_TEST
 
+START_TEST(a_pattern_covers_another_only_if_its_rule_is_wide_enough)
+{
+    // For each rule of the outer pattern, whether it covers the inner one under each rule.
+    static const char *const cases[][3] = {
+        {"/a/**", "/a/**", "ynn yyy yyy"}, {"/a/*", "/a/*", "ynn yyy yyy"},
+        {"/a/**", "/a/.*", "nnn yyy yyy"}, {"**", "/a/*", "yyy yyy yyy"},
+        {"**", "**", "yyy yyy nny"},       {"/**", "/**", "ynn yyy yyy"},
+        {"/.*/*", "/.*/*", "ynn yyy nny"}, {"**", "/.links/*", "yyy yyy nnn"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        for (unsigned pair = 0; pair < 9; pair++) {
+            struct glob *outer = compile_with(bytes_of_text(cases[i][0]), pair / 3);
+            struct glob *inner = compile_with(bytes_of_text(cases[i][1]), pair % 3);
+            ck_assert_msg(glob_covers(outer, inner) == (cases[i][2][pair + pair / 3] == 'y'),
+                          "%s and %s, pair %u", cases[i][0], cases[i][1], pair);
+            glob_free(outer);
+            glob_free(inner);
+        }
+    }
+}
+END_TEST
+
 START_TEST(no_name_contradicts_a_comparison)
 {
     struct random random;
@@ -562,15 +654,22 @@ START_TEST(no_name_contradicts_a_comparison)
         char name[128];
         random_pattern(&random, patterns[0]);
         random_pattern(&random, patterns[1]);
-        struct glob *a = compile(bytes_of_text(patterns[0]));
-        struct glob *b = compile(bytes_of_text(patterns[1]));
+        if (i % 4 == 0) {
+            memcpy(patterns[1], patterns[0], sizeof patterns[1]);
+        }
+        struct glob *a = compile_with(bytes_of_text(patterns[0]), random_rule(&random));
+        struct glob *b = compile_with(bytes_of_text(patterns[1]), random_rule(&random));
+        if (random_below(&random, 4) == 0) {
+            glob_include_dots(random_below(&random, 2) ? a : b);
+        }
         bool may_overlap = glob_may_overlap(a, b);
         bool covers = glob_covers(a, b);
         for (unsigned k = 0; k < 40; k++) {
             random_name(&random, name);
             if (glob_matches(b, bytes_of_text(name)) &&
                 (glob_matches(a, bytes_of_text(name)) ? !may_overlap : covers)) {
-                ck_abort_msg("%s %s %s", patterns[0], patterns[1], name);
+                ck_abort_msg("%s (rule %u) %s (rule %u) %s", patterns[0], glob_dot_rule(a),
+                             patterns[1], glob_dot_rule(b), name);
             }
         }
         glob_free(a);
@@ -629,10 +728,13 @@ int main(void)
     suite_add(suite, malformed_patterns_are_refused_with_the_place);
     suite_add(suite, prefix_is_what_stands_before_the_first_wildcard);
     suite_add(suite, a_name_as_a_glob_matches_itself_alone);
+    suite_add(suite, each_rule_has_its_own_matches);
+    suite_add(suite, only_a_pattern_that_misses_names_skips_dots);
     suite_add(suite, matches_as_a_slow_and_simple_matcher_does);
     suite_add(suite, a_search_skips_the_subtrees_that_cannot_match);
     suite_add(suite, a_search_skips_no_name_that_matches);
     suite_add(suite, patterns_are_compared_without_names);
+    suite_add(suite, a_pattern_covers_another_only_if_its_rule_is_wide_enough);
     suite_add(suite, no_name_contradicts_a_comparison);
     suite_add(suite, no_pattern_is_slow);
     return check_main(suite);

@@ -34,6 +34,27 @@ START_TEST(it_is_decoded_as_encoded_and_every_prefix_is_refused)
 }
 END_TEST
 
+START_TEST(a_removal_keeps_its_rule_and_covers_none_of_another_rule)
+{
+    struct removal old = sample("/a/**", false);
+    struct removal new = sample("/a/**", false);
+    struct removal decoded;
+    struct buffer data = {0};
+    new.names.dots = DOTS_MATCHED_BUT_LINKS;
+    ck_assert_int_eq(removal_encode(&new, &data), 0);
+    ck_assert_int_eq(removal_decode(buffer_bytes(&data), &decoded), 0);
+    ck_assert_int_eq(decoded.names.dots, DOTS_MATCHED_BUT_LINKS);
+    ck_assert(removal_covers(&new, &decoded));
+    ck_assert(!removal_covers(&old, &decoded) && !removal_covers(&decoded, &old));
+    removal_deinit(&decoded);
+    data.data[1] |= 1; // an exact name has no rule
+    ck_assert_int_eq(removal_decode(buffer_bytes(&data), &decoded), ERR_INVALID);
+    removal_deinit(&old);
+    removal_deinit(&new);
+    buffer_deinit(&data);
+}
+END_TEST
+
 // The commit encodes every removal that it has decoded, and would fail as a whole.
 START_TEST(a_position_that_cannot_be_encoded_is_not_decoded)
 {
@@ -187,6 +208,7 @@ int main(void)
     suite_add(suite, an_event_has_at_most_one_time_to_live_of_eight_bytes);
     suite_add(suite, a_copy_gets_the_time_that_is_left);
     suite_add(suite, it_is_decoded_as_encoded_and_every_prefix_is_refused);
+    suite_add(suite, a_removal_keeps_its_rule_and_covers_none_of_another_rule);
     suite_add(suite, a_position_that_cannot_be_encoded_is_not_decoded);
     suite_add(suite, positions_follow_the_vector_and_the_ranges);
     suite_add(suite, of_the_system_only_parked_events_can_be_removed);

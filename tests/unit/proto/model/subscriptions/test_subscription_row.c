@@ -194,6 +194,37 @@ START_TEST(the_definition_in_a_row_has_no_flag_that_released_clients_refuse)
 }
 END_TEST
 
+static bool row_skips_dots(const struct subscription_row *row)
+{
+    struct subscription_row read;
+    struct buffer out = {0};
+    ck_assert_int_eq(subscription_row_append(&out, row), 0);
+    size_t text_length = row->definition.entries[0].text.length;
+    ck_assert_uint_eq(out.data[out.length - text_length - 3], 0); // released clients know this kind
+    struct bytes rest = buffer_bytes(&out);
+    ck_assert_int_eq(subscription_row_next(&rest, &read), 0);
+    ck_assert_uint_eq(read.flags, row->flags);
+    bool skips_dots = subscription_definition_skips_dots(&read.definition);
+    buffer_deinit(&out);
+    return skips_dots;
+}
+
+START_TEST(a_row_tells_whether_its_patterns_skip_dots)
+{
+    struct subscription_row row = sample();
+    row.definition.entries[0].text = bytes_of_text("/a/**");
+    row.definition.entries_count = 1;
+    ck_assert(row_skips_dots(&row));
+    struct subscription_row new = row;
+    subscription_definition_set_dots(&new.definition, DOTS_MATCHED);
+    ck_assert(!row_skips_dots(&new));
+    ck_assert(subscription_definition_equal(&new.definition, &row.definition));
+    row.definition.entries[1] = (struct filter_entry){bytes_of_text("/a/**"), .is_exact = true};
+    row.definition.entries_count = 2; // a whole subtree, from a token's rights
+    ck_assert(!row_skips_dots(&row));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("subscription_row");
@@ -203,5 +234,6 @@ int main(void)
     suite_add(suite, consumers_come_back_as_they_were);
     suite_add(suite, what_is_no_cursor_or_definition_is_refused);
     suite_add(suite, the_definition_in_a_row_has_no_flag_that_released_clients_refuse);
+    suite_add(suite, a_row_tells_whether_its_patterns_skip_dots);
     return check_main(suite);
 }
