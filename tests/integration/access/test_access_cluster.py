@@ -457,6 +457,8 @@ def access_on_needs_every_member_where_not_all_are_linked(folder):
     with secured(folder, 9) as cluster:
         cluster.start()
         cluster[9].stop()
+        cluster[1].stop()  # it may have had a link to that member, whose hello would count
+        wait_until(cluster[1].start_with().may_produce, "the restart", 60)
         refused = []
         wait_until(
             lambda: refused.append(access(cluster[1], ON)) or "actor 9" in str(refused[-1]),
