@@ -1,8 +1,7 @@
 // SQLite names the targets while it compiles a statement. PostgreSQL locks a statement's targets
 // when it is prepared, and those of a trigger or function when that runs.
 //
-// Files of version 1.1.0 all have `setup`, and may write other tables on purpose, as triggers do.
-// So these cases only get a warning.
+// A trigger also sees the deletes of a rebuild, and may keep its table right. So it gets a warning.
 #include "client-cli/connect/projection/projection_writes.h"
 
 #include "client-cli/connect/projection/projection_catalog.h"
@@ -79,8 +78,7 @@ static enum run_outcome list_outside(struct projection *projection, bool wants_i
 
 static bool may_refuse(const struct projection *projection)
 {
-    return projection->run->is_rebuilding && !projection_has_setup(projection) &&
-           !projection->options->is_sure;
+    return projection->run->is_rebuilding && !projection->options->is_sure;
 }
 
 enum run_outcome writes_list_earlier(struct projection *projection, struct buffer *earlier)

@@ -7,7 +7,7 @@
 // Appends the tables that the open transaction has written so far. Only PostgreSQL needs them.
 enum run_outcome writes_list_earlier(struct projection *projection, struct buffer *earlier);
 
-// Refuses a file without `setup` whose statements write such a table. They were just prepared.
+// Refuses a file whose statements write such a table. They were just prepared.
 enum run_outcome writes_check_statements(struct projection *projection,
                                          const struct buffer *earlier);
 

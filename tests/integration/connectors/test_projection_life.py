@@ -400,13 +400,12 @@ def a_rebuild_names_the_tables_that_it_would_fill_twice(shop: Shop) -> None:
         body = "EXECUTE FUNCTION note()"
     for action in "INSERT", "DELETE":
         shop.sql(f"CREATE TRIGGER on_{action} AFTER {action} ON balances FOR EACH ROW {body}")
-    shop.write(counting.replace(SETUP, ""))
-    shop.project("--rebuild", status=FAILED, says=("the table counts", "add it to 'tables'"))
-    expect_equal(shop.sql("SELECT n FROM counts"), [["1"]])
-    for text, option in (counting.replace(SETUP, ""), "--yes"), (counting, "--accept-changes"):
+    for text in counting, counting.replace(SETUP, ""):
         shop.write(text)
-        said = shop.project("--rebuild", option, says=("the table counts", "the table audit"))
-        expect_equal(said.count("warning"), 2, said)
+        shop.project("--rebuild", status=FAILED, says=("the table counts", "add it to 'tables'"))
+        expect_equal(shop.sql("SELECT n FROM counts"), [["1"]])
+    said = shop.project("--rebuild", "--yes", says=("the table counts", "the table audit"))
+    expect_equal(said.count("warning"), 2, said)
     shop.write(FILE.replace(SETUP, ""))
     shop.project("--rebuild", says=("the table audit",))
 
