@@ -6,6 +6,7 @@
 #include "client/size.h"
 #include "client/standing.h"
 #include "proto/base/limits.h"
+#include "proto/model/reading/opaque_cursor.h"
 
 void definition_deinit(struct definition *definition)
 {
@@ -121,6 +122,7 @@ static int fill(struct definition *out, const struct weir_definition *from, stru
     // A cursor has an unknown length, so it comes first.
     if (err == 0 && from->start == WEIR_START_CURSOR) {
         err = standing_encode_cursor(from->start_cursor, &out->texts, reason);
+        out->start_dots = cursor_dots_of(from->start_cursor);
     }
     size_t cursor_length = out->texts.length;
     err = err ? err : buffer_reserve(&out->texts, texts_length(from) + 1);

@@ -183,6 +183,23 @@ void asked_free(struct asked *asked)
     free(asked);
 }
 
+void asked_choose_dots(struct asked *asked, enum dot_rule node_dots)
+{
+    struct request *request = &asked->request;
+    enum dot_rule dots = definition_dots(&asked->definition, asked->set_dots, node_dots);
+    if (request->kind == REQUEST_LAST) {
+        filter_entries_set_dots(request->last.entries, request->last.entries_count, dots);
+    } else if (request->kind == REQUEST_NEIGHBOR) {
+        filter_entries_set_dots(request->neighbor.entries, request->neighbor.entries_count, dots);
+    } else if (request->kind == REQUEST_TIMERS) {
+        filter_entries_set_dots(request->timers.entries, request->timers.entries_count, dots);
+    } else if (request->kind == REQUEST_NAMESPACES) {
+        request->namespaces.dots = dots;
+    } else if (request->kind == REQUEST_SUBSCRIPTIONS) {
+        subscription_definition_set_dots(&request->subscriptions.definition, dots);
+    }
+}
+
 int requests_add(struct requests *requests, struct asked *asked, uint64_t *ticket_out,
                  struct reason *reason)
 {

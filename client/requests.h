@@ -22,6 +22,7 @@ struct asked {
     bool is_once;              // changes something: is given to one connection only
     bool is_here;              // and is for the node that was connected when it was asked
     bool never_moves;          // a node that is not ready for it is not left
+    enum cursor_dots set_dots; // by weir_set_dots
     struct refusals refusals;
     struct request request;
     struct kept *kept;            // texts
@@ -94,6 +95,9 @@ void asked_free(struct asked *asked); // NULL is allowed
 
 // Keeps a text for the request: valid as long as the question. ERR_MEMORY.
 int asked_keep(struct asked *asked, struct bytes text, struct bytes *kept_out) MUST_CHECK;
+
+// Gives the request's patterns their rule, before it is sent to a node with this default.
+void asked_choose_dots(struct asked *asked, enum dot_rule node_dots);
 
 // Takes the question (also on failure); its ticket. ERR_BUSY with a reason.
 int requests_add(struct requests *requests, struct asked *asked, uint64_t *ticket_out,

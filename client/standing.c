@@ -259,13 +259,30 @@ bool standing_has_safe_points(const struct standing *standing)
     return standing->request.safe_point_events > 0;
 }
 
-int standing_begin(struct standing *standing, struct core *core)
+// A node that refuses the subscription may not know its cluster yet, so the next node chooses anew.
+static void choose_dots(struct standing *standing, enum dot_rule node_dots)
+{
+    struct request_subscribe *request = &standing->request;
+    enum cursor_dots start = accounted_dots(buffer_bytes(&standing->accounted));
+    standing->dots = cursor_dots_rule(standing->set_dots, cursor_dots_rule(start, node_dots));
+    standing->depends_on_dots =
+        filter_entries_depend_on_dots(request->entries, request->entries_count);
+    filter_entries_set_dots(request->entries, request->entries_count, standing->dots);
+}
+
+int standing_begin(struct standing *standing, struct core *core, enum dot_rule node_dots)
 {
     if (standing->attachment) {
+        struct definition *definition = &standing->attachment->definition;
+        subscription_definition_set_dots(
+            &definition->wanted, definition_dots(definition, standing->set_dots, node_dots));
         int err =
             attachment_begin(standing->attachment, core, standing->number, &standing->core_id);
         standing->core = err == 0 ? core : NULL;
         return err;
+    }
+    if (!standing->has_begun) {
+        choose_dots(standing, node_dots);
     }
     struct request request = {.kind = REQUEST_SUBSCRIBE, .subscribe = standing->request};
     if (standing->has_cursor) {
@@ -305,10 +322,17 @@ const struct version_vector *standing_cursor(struct standing *standing)
     return core_cursor(standing->core, standing->core_id);
 }
 
-struct bytes standing_accounted(const struct standing *standing)
+static struct bytes standing_accounted(const struct standing *standing)
 {
     return standing->core ? core_accounted(standing->core, standing->core_id)
                           : buffer_bytes(&standing->accounted);
+}
+
+// A program that sets the rule has its own record of it.
+int standing_write_accounted(const struct standing *standing, struct buffer *out)
+{
+    bool needs_rule = standing->depends_on_dots && standing->set_dots == CURSOR_DOTS_OPEN;
+    return accounted_with_dots(standing_accounted(standing), standing->dots, needs_rule, out);
 }
 
 // The end stays what the first node held: the next one may be behind.

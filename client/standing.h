@@ -20,6 +20,9 @@ struct standing {
     struct version_vector cursor; // when no core serves it
     struct buffer accounted;      // belongs to that cursor, or to the start
     bool has_cursor;
+    enum cursor_dots set_dots; // by weir_set_dots
+    enum dot_rule dots;        // of the patterns; fixed when it has begun
+    bool depends_on_dots;
     struct buffer encoded; // the cursor to start from
     struct buffer held;    // where the first node that served it ended, as a cursor
     bool has_begun;        // a node has served it: `after` was held
@@ -46,8 +49,10 @@ int standing_new_attached(const struct weir_attach_options *options, uint64_t nu
                           struct standing **standing_out, struct reason *reason) MUST_CHECK;
 void standing_free(struct standing *standing);
 
-// Asks a core for what is left, from where it stands. ERR_MEMORY, or the core's error.
-int standing_begin(struct standing *standing, struct core *core) MUST_CHECK;
+// Asks a core for what is left, from where it stands. `node_dots` is the rule of a new reader
+// at its node. ERR_MEMORY, or the core's error.
+int standing_begin(struct standing *standing, struct core *core,
+                   enum dot_rule node_dots) MUST_CHECK;
 
 // The core that serves it is going away, or has ended it: keeps its cursor. ERR_MEMORY: the core's
 // is all there is.
@@ -59,8 +64,9 @@ bool standing_has_safe_points(const struct standing *standing);
 // Its cursor now; NULL: not known.
 const struct version_vector *standing_cursor(struct standing *standing);
 
-// The accounted removals that belong to that cursor; they may be empty.
-struct bytes standing_accounted(const struct standing *standing);
+// Fills the buffer with the accounted removals and the rule that belong to that cursor. It may
+// stay empty. ERR_MEMORY.
+int standing_write_accounted(const struct standing *standing, struct buffer *out) MUST_CHECK;
 
 // It is over if nothing is left to be asked for. Whether it is.
 bool standing_settle(struct standing *standing);

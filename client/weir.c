@@ -179,6 +179,7 @@ void weir_free(struct weir *weir)
     requests_deinit(&weir->requests);
     roster_deinit(&weir->roster);
     buffer_deinit(&weir->cursor_text);
+    buffer_deinit(&weir->accounted);
     buffer_deinit(&weir->after);
     buffer_deinit(&weir->reads);
     buffer_deinit(&weir->gone_text);
@@ -479,7 +480,11 @@ static void send_requests(struct weir *weir, struct core *core)
     }
     while (core_output(core).length < OUTPUT_AHEAD) {
         struct asked *asked = requests_waiting(&weir->requests);
-        if (!asked || core_request(core, &asked->request, (uint64_t)(uintptr_t)asked) != 0) {
+        if (!asked) {
+            return;
+        }
+        asked_choose_dots(asked, weir->node_dots);
+        if (core_request(core, &asked->request, (uint64_t)(uintptr_t)asked) != 0) {
             return; // too many are under way, or there is no memory now: later
         }
         requests_sent(&weir->requests, asked, weir->stream_sent + core_output(core).length);

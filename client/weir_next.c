@@ -75,6 +75,7 @@ void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
     weir->cluster = cluster;
     tell_made(weir, hello, &node);
     weir->node = node;
+    weir->node_dots = hello->features & FEATURE_DOTS ? DOTS_MATCHED : DOTS_SKIPPED;
     weir->data_bytes_max = core_data_bytes_max(weir->connection->core);
     weir->is_ready = true;
     weir->was_ready = true;
@@ -239,7 +240,7 @@ void weir_resume(struct weir *weir)
         if (!attachment && !list_is_empty(&weir->draining)) {
             continue; // it goes on behind what it has received
         }
-        int err = standing_begin(standing, weir->connection->core);
+        int err = standing_begin(standing, weir->connection->core, weir->node_dots);
         if (err != 0) {
             weir_drop(weir, err, "no memory to resume a subscription");
             return;

@@ -1,5 +1,7 @@
 // What a program asks for: to produce, to subscribe, to stop.
 
+#include <assert.h>
+
 #include "client/conditions.h"
 #include "client/size.h"
 #include "client/weir_state.h"
@@ -196,10 +198,31 @@ int weir_may_stand(struct weir *weir)
     return weir_refused(weir, err, &reason);
 }
 
+void weir_set_dots(struct weir *weir, enum weir_dots dots)
+{
+    static const enum cursor_dots RULES[] = {[WEIR_DOTS_AUTO] = CURSOR_DOTS_OPEN,
+                                             [WEIR_DOTS_SKIP] = CURSOR_DOTS_SKIPPED,
+                                             [WEIR_DOTS_MATCH] = CURSOR_DOTS_MATCHED};
+    assert((unsigned)dots <= WEIR_DOTS_MATCH);
+    weir->dots = RULES[dots];
+}
+
+enum weir_dots weir_get_dots(const struct weir *weir)
+{
+    if (weir->dots == CURSOR_DOTS_OPEN && !weir->was_ready) {
+        return WEIR_DOTS_AUTO;
+    }
+    return cursor_dots_rule(weir->dots, weir->node_dots) == DOTS_MATCHED ? WEIR_DOTS_MATCH
+                                                                         : WEIR_DOTS_SKIP;
+}
+
 int weir_stand(struct weir *weir, struct standing *standing, uint64_t *number_out)
 {
     struct reason reason = {0};
-    int err = weir_is_serving(weir) ? standing_begin(standing, weir->connection->core) : 0;
+    standing->set_dots = weir->dots;
+    int err = weir_is_serving(weir)
+                  ? standing_begin(standing, weir->connection->core, weir->node_dots)
+                  : 0;
     if (err == ERR_MEMORY) {
         standing_free(standing);
         return weir_refused(weir, err, &reason);
@@ -252,9 +275,10 @@ static int write_cursor(struct weir *weir, uint64_t subscription, bool has_accou
     if (!cursor) {
         return WEIR_NOTHING;
     }
-    struct bytes accounted = has_accounted ? standing_accounted(standing) : (struct bytes){0};
+    buffer_clear(&weir->accounted);
     buffer_clear(&weir->cursor_text);
-    if (resume_cursor_format(cursor, accounted, &weir->cursor_text) ||
+    if ((has_accounted && standing_write_accounted(standing, &weir->accounted)) ||
+        resume_cursor_format(cursor, buffer_bytes(&weir->accounted), &weir->cursor_text) ||
         buffer_append(&weir->cursor_text, bytes_of("", 1))) {
         return ERR_MEMORY;
     }

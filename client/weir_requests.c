@@ -11,6 +11,7 @@ int weir_ask(struct weir *weir, int err, struct asked *asked, uint64_t *ticket_o
     if (err != 0) {
         asked_free(asked);
     } else {
+        asked->set_dots = weir->dots;
         err = requests_add(&weir->requests, asked, &ticket, reason);
     }
     if (err == 0 && ticket_out) {

@@ -54,6 +54,8 @@ struct weir {
     enum weir_reconnect reconnect;
     bool continues_on_gone;
     bool only_administers;
+    enum cursor_dots dots;   // as the program has set it
+    enum dot_rule node_dots; // of the last connected node
 
     enum weir_want want;
     struct instant now;   // as it was told last
@@ -113,8 +115,9 @@ struct weir {
     int err; // it has ended
     struct reason reason;
     struct buffer cursor_text;
-    struct buffer after; // scratch
-    struct buffer reads; // of a notice: what the token may read
+    struct buffer accounted; // scratch
+    struct buffer after;     // scratch
+    struct buffer reads;     // of a notice: what the token may read
 
     struct driver *driver;   // of the blocking layer
     struct watch *watch;     // NULL: the client never looks for a better node

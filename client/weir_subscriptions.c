@@ -32,16 +32,7 @@ static int ask(struct weir *weir, enum subscriptions_request_kind which, enum ch
         err = err ? err : asked_keep(asked, bytes_of_text(is_named ? name : ""), &request->name);
         err = err ? err : asked_keep(asked, after_name, &request->after_name);
     }
-    uint64_t ticket;
-    if (err == 0) {
-        err = requests_add(&weir->requests, asked, &ticket, &reason);
-    } else {
-        asked_free(asked);
-    }
-    if (err == 0 && ticket_out) {
-        *ticket_out = ticket;
-    }
-    return weir_refused(weir, err, &reason);
+    return weir_ask(weir, err, asked, ticket_out, &reason);
 }
 
 int weir_subscriptions_list(struct weir *weir, struct weir_bytes after_name,

@@ -88,6 +88,25 @@ static int add_accounted(const struct cursor_file *file, struct buffer *bare)
     return err;
 }
 
+// The reader of such a file has begun before format 5, also if it has accounted for nothing.
+static int add_old_rule(struct buffer *bare)
+{
+    struct version_vector vector = {0};
+    struct buffer accounted = {0};
+    int err =
+        resume_cursor_parse(bytes_of_text((const char *)bare->data), &vector, &accounted, NULL);
+    if (err == 0 && accounted.length == 0) {
+        buffer_clear(bare);
+        bool has_failed = accounted_set_dots(&accounted, DOTS_SKIPPED) ||
+                          resume_cursor_format(&vector, buffer_bytes(&accounted), bare) ||
+                          buffer_append(bare, bytes_of("", 1));
+        err = has_failed ? ERR_MEMORY : 0;
+    }
+    buffer_deinit(&accounted);
+    version_vector_deinit(&vector);
+    return err;
+}
+
 // Makes the line from a bare cursor and its side files.
 static int join_sides(struct cursor_file *file, struct buffer *bare, struct reason *reason)
 {
@@ -100,7 +119,7 @@ static int join_sides(struct cursor_file *file, struct buffer *bare, struct reas
                          "%s does not name a cluster: delete it if %s belongs to the cluster you "
                          "use",
                          path, file->path);
-    } else if (add_accounted(file, bare) != 0 ||
+    } else if (add_accounted(file, bare) != 0 || (error == 0 && add_old_rule(bare) != 0) ||
                cursor_to_opaque((const char *)bare->data, error ? "" : (const char *)cluster.data,
                                 &file->line) != 0) {
         err = reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));

@@ -64,7 +64,8 @@ int core_new(const struct core_config *config, struct instant now, struct core *
                   .features = FEATURE_LZ4 | FEATURE_CHUNKS | FEATURE_EXTEND | FEATURE_NUMBERS |
                               FEATURE_ACCOUNTED | FEATURE_TRANSACTIONS | FEATURE_PROGRESS |
                               FEATURE_SAFE_POINTS | FEATURE_LAST_ID | FEATURE_QUEUES |
-                              FEATURE_ONCE | (config->continues_on_gone ? FEATURE_GONE : 0) |
+                              FEATURE_ONCE | FEATURE_DOTS |
+                              (config->continues_on_gone ? FEATURE_GONE : 0) |
                               (config->only_administers ? FEATURE_ADMINISTERS : 0),
                   .token = config->token},
     };

@@ -354,6 +354,7 @@ struct weir_subscription_row {
     uint32_t rate_events; // deliveries in each period; 0: no limit
     uint32_t rate_period_ms;
     bool is_redis_group;
+    bool skips_leading_dots; // it has WEIR_DOTS_SKIP, and a pattern misses names for that reason
 };
 
 // SUBSCRIPTIONS: takes the next row of a result, like weir_result_event.

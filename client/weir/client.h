@@ -107,6 +107,23 @@ typedef bool weir_token_source(void *context, char token_out[WEIR_TOKEN_TEXT_SIZ
 // an invalid text, the client keeps its token and the denial is final. NULL: no source.
 WEIR_API void weir_set_token_source(struct weir *weir, weir_token_source *source, void *context);
 
+// Whether wildcards match a dot at the beginning of a name's part, as in "/users/.bob".
+enum weir_dots {
+    // They do from cluster format 5 on. A reader that continues from weir_resume_cursor, or from a
+    // cursor of HTTP or the command, keeps the rule that it began with.
+    WEIR_DOTS_AUTO = 0,
+    WEIR_DOTS_SKIP = 1,
+    WEIR_DOTS_MATCH = 2, // durable subscriptions need format 5
+};
+
+// Sets the rule for the patterns of all later calls. Only a program that stores the rule with its
+// own position needs this. A durable subscription that exists keeps its rule.
+WEIR_API void weir_set_dots(struct weir *weir, enum weir_dots dots);
+
+// Returns the rule that was set, or else that of a new reader at the last connected node.
+// WEIR_DOTS_AUTO: none was set, and no node has answered yet.
+WEIR_API enum weir_dots weir_get_dots(const struct weir *weir);
+
 // Frees the client and, if it is a blocking one, closes its socket. Pending results are dropped,
 // and their callbacks are not called. NULL is allowed. Do not call this from a callback.
 WEIR_API void weir_free(struct weir *weir);

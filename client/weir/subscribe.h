@@ -125,10 +125,10 @@ WEIR_API int weir_unsubscribe(struct weir *weir, uint64_t subscription) WEIR_MUS
 WEIR_API int weir_cursor(struct weir *weir, uint64_t subscription,
                          const char **cursor_out) WEIR_MUST_CHECK;
 
-// The same position, followed by '~' and the removals that the subscription has accounted for, if
-// it is behind any. Save this text if events may be removed: a subscription with the same patterns
-// that starts there is not told of removals from before the first start, nor of any for a second
-// time. It also keeps stable order after a retirement.
+// The same position, perhaps followed by '~' and the removals that the subscription has accounted
+// for. Save this text if events may be removed: a subscription with the same patterns that starts
+// there is not told of removals from before the first start, nor of any for a second time. It also
+// keeps stable order after a retirement, and the rule for leading dots (enum weir_dots).
 // The outcomes are those of weir_cursor.
 WEIR_API int weir_resume_cursor(struct weir *weir, uint64_t subscription,
                                 const char **cursor_out) WEIR_MUST_CHECK;

@@ -365,6 +365,9 @@ static int take_hello(struct native *native, const struct request *request)
     item.head.hello.version =
         hello->version_max < PROTOCOL_VERSION_MAX ? hello->version_max : PROTOCOL_VERSION_MAX;
     item.head.hello.features = hello->features & SERVER_FEATURES;
+    if (service_dots(native->service) == DOTS_MATCHED) {
+        item.head.hello.features |= hello->features & FEATURE_DOTS;
+    }
     uint8_t lane_seed[sizeof(struct hash128)];
     if ((hello->features & FEATURE_ONCE) &&
         service_random(native->service, lane_seed, sizeof lane_seed)) {

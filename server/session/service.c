@@ -167,6 +167,12 @@ bool service_lasting_cluster(struct service *service, struct uuid *cluster_out)
     return true;
 }
 
+enum dot_rule service_dots(const struct service *service)
+{
+    (void)service;
+    return DOTS_SKIPPED; // until the command's followers record their rule
+}
+
 struct instant service_now(const struct service *service)
 {
     return service->env.now(service->env.context);

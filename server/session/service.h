@@ -80,6 +80,9 @@ void service_describe(struct service *service, struct reply *hello_out);
 // Returns false if the node has no cluster yet, or no events, so that it may join another cluster.
 bool service_lasting_cluster(struct service *service, struct uuid *cluster_out);
 
+// The rule for the patterns of a new reader or subscription.
+enum dot_rule service_dots(const struct service *service);
+
 const struct uuid *service_node(const struct service *service);
 
 bool service_has_other_members(const struct service *service);

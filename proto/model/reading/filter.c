@@ -66,6 +66,23 @@ int filter_entry_compile(const struct filter_entry *entry, struct glob **glob_ou
                            : glob_compile_with(entry->text, entry->dots, glob_out, reason);
 }
 
+void filter_entries_set_dots(struct filter_entry *entries, size_t count, enum dot_rule dots)
+{
+    for (size_t i = 0; i < count; i++) {
+        entries[i].dots = entries[i].is_exact ? DOTS_SKIPPED : dots;
+    }
+}
+
+bool filter_entries_depend_on_dots(const struct filter_entry *entries, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        if (!entries[i].is_exact && glob_pattern_skips_dots(entries[i].text, DOTS_SKIPPED)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int filter_entry_compare(const struct filter_entry *a, const struct filter_entry *b)
 {
     int order = bytes_compare(a->text, b->text);

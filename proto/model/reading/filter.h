@@ -23,6 +23,12 @@ int filter_entry_compile(const struct filter_entry *entry, struct glob **glob_ou
 // Orders by text, then by kind and rule. Returns 0 only for entries that match the same names.
 int filter_entry_compare(const struct filter_entry *a, const struct filter_entry *b);
 
+// Gives this rule to the patterns among the entries.
+void filter_entries_set_dots(struct filter_entry *entries, size_t count, enum dot_rule dots);
+
+// Whether the rule makes a difference to a read of these entries, whichever rule they have now.
+bool filter_entries_depend_on_dots(const struct filter_entry *entries, size_t count);
+
 struct filter_conditions {
     const struct attribute_match *attributes; // see attribute_matches_all
     uint32_t attributes_count;

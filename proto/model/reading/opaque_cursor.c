@@ -18,6 +18,9 @@ enum {
     TEXT_LENGTH_MIN = 12,
 };
 
+static const uint8_t ZERO_GROUPS[] = {
+    [CURSOR_DOTS_SKIPPED] = 0, [CURSOR_DOTS_OPEN] = 1, [CURSOR_DOTS_MATCHED] = 2};
+
 static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 uint32_t cursor_mark_of(struct bytes cluster_uuid)
@@ -42,7 +45,17 @@ static uint8_t *put_number(uint8_t *at, uint64_t number)
     return at;
 }
 
-static uint8_t *put_vector(uint8_t *at, const struct version_vector *vector)
+static uint8_t *put_count(uint8_t *at, uint32_t count, enum cursor_dots dots)
+{
+    at = put_number(at, count);
+    for (unsigned i = 0; i < ZERO_GROUPS[dots]; i++) {
+        at[-1] |= 0x80;
+        *at++ = 0;
+    }
+    return at;
+}
+
+static uint8_t *put_vector(uint8_t *at, const struct version_vector *vector, enum cursor_dots dots)
 {
     uint64_t highest = 0;
     uint16_t before = 0;
@@ -51,7 +64,7 @@ static uint8_t *put_vector(uint8_t *at, const struct version_vector *vector)
         highest = counter > highest ? counter : highest;
     }
     at = put_number(at, highest);
-    at = put_number(at, vector->count);
+    at = put_count(at, vector->count, dots);
     for (uint32_t i = 0; i < vector->count; i++) {
         at = put_number(at, vector->entries[i].actor - before);
         at = put_number(at, highest - vector->entries[i].counter);
@@ -83,7 +96,8 @@ int cursor_format(uint32_t mark, const struct version_vector *vector, struct byt
     }
     uint8_t *text = out->data + out->length;
     uint8_t *head = text + text_max;
-    uint8_t *end = put_accounted(put_vector(head + HEAD_BYTES, vector), accounted);
+    uint8_t *end = put_vector(head + HEAD_BYTES, vector, accounted_dots(accounted));
+    end = put_accounted(end, accounted_without_dots(accounted));
     memset(end, 0, FILL_BYTES_MAX);
     size_t length = ((size_t)(end - head) + FILL_BYTES_MAX) / 3 * 3;
     uint16_t check = check_of(mark, bytes_of(head + HEAD_BYTES, length - HEAD_BYTES));
@@ -112,6 +126,23 @@ static bool take_number(struct bytes *rest, uint64_t *number_out)
     return false;
 }
 
+static bool take_count(struct bytes *rest, uint64_t *count_out, enum cursor_dots *dots_out)
+{
+    const uint8_t *first = rest->data;
+    if (!take_number(rest, count_out)) {
+        return false;
+    }
+    uint8_t shortest[NUMBER_BYTES_MAX];
+    ptrdiff_t zero_groups = (rest->data - first) - (put_number(shortest, *count_out) - shortest);
+    for (size_t dots = 0; dots < sizeof ZERO_GROUPS; dots++) {
+        if (ZERO_GROUPS[dots] == zero_groups) {
+            *dots_out = (enum cursor_dots)dots;
+            return true;
+        }
+    }
+    return false;
+}
+
 static int take_accounted(struct bytes rest, struct buffer *accounted)
 {
     uint64_t length;
@@ -129,9 +160,10 @@ static int take_vector(struct bytes rest, struct version_vector *out, struct buf
 {
     uint64_t highest;
     uint64_t count;
+    enum cursor_dots dots;
     uint64_t actor = 0;
-    if (!take_number(&rest, &highest) || !take_number(&rest, &count) || highest > COUNTER_MAX ||
-        count > rest.length / 2) {
+    if (!take_number(&rest, &highest) || !take_count(&rest, &count, &dots) ||
+        highest > COUNTER_MAX || count > rest.length / 2) {
         return ERR_INVALID;
     }
     for (; count > 0; count--) {
@@ -147,7 +179,11 @@ static int take_vector(struct bytes rest, struct version_vector *out, struct buf
             return err;
         }
     }
-    return take_accounted(rest, accounted);
+    int err = take_accounted(rest, accounted);
+    if (err != 0 || accounted == NULL || dots == CURSOR_DOTS_OPEN) {
+        return err;
+    }
+    return accounted_set_dots(accounted, cursor_dots_rule(dots, DOTS_SKIPPED));
 }
 
 static int take_cursor(uint32_t mark, struct bytes bytes, struct version_vector *out,
@@ -218,6 +254,17 @@ int cursor_parse_any(const char *text, struct version_vector *out, struct buffer
     uint32_t mark = cursor_is_opaque(text) ? mark_in(bytes_of_text(text)) : 0;
     int err = cursor_parse(mark, bytes_of_text(text), out, accounted, reason);
     return err == ERR_FOREIGN ? ERR_INVALID : err;
+}
+
+enum cursor_dots cursor_dots_of(const char *text)
+{
+    struct version_vector vector = {0};
+    struct buffer accounted = {0};
+    int err = cursor_parse_any(text, &vector, &accounted, NULL);
+    enum cursor_dots dots = err == 0 ? accounted_dots(buffer_bytes(&accounted)) : CURSOR_DOTS_OPEN;
+    buffer_deinit(&accounted);
+    version_vector_deinit(&vector);
+    return dots;
 }
 
 bool cursor_names_cluster(const char *name, const char *uuid_text)

@@ -7,9 +7,14 @@
 // has accounted for removals (accounted.h), the length of those bytes and the bytes follow. Zeros
 // end it, so that no digit is left over. 500 actors whose counters are alike need about 2,700
 // characters, and any 500 less than 8,000.
+//
+// The reader's rule for leading dots (enum cursor_dots) is not among those bytes. It is the number
+// of leading zero groups in the count of actors: none for SKIPPED, one for OPEN, two for MATCHED.
+// So 1.3.0 accepts all these cursors, and its own have the rule by which it read.
 #pragma once
 
 #include "proto/model/events/version_vector.h"
+#include "proto/model/removal/accounted.h"
 
 // Which cluster, in the text: 24 bits.
 uint32_t cursor_mark_of(struct bytes cluster_uuid);
@@ -27,6 +32,9 @@ int cursor_parse(uint32_t mark, struct bytes text, struct version_vector *out,
 // The same for a cursor of any cluster, so it never returns ERR_FOREIGN.
 int cursor_parse_any(const char *text, struct version_vector *out, struct buffer *accounted,
                      struct reason *reason) MUST_CHECK;
+
+// Returns the rule of a cursor in either form. It is open if the text is not a cursor.
+enum cursor_dots cursor_dots_of(const char *text);
 
 // Whether the text looks like such a cursor. It may still be cut or changed.
 bool cursor_is_opaque(const char *text);

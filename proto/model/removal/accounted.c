@@ -11,7 +11,11 @@ enum {
     TAIL_TAG = 2,
     EXACT_TAIL_TAG = 3,
     TAIL_LENGTH = 1 + 8 + EVENT_ID_KEY_LENGTH,
+    DOTS_TAG = 4,
 };
+
+// No hash, no losses, and an empty vector.
+static const uint8_t NOTHING[] = {0, 0, 0, 0, 0, 0, 0, 0, 0x80};
 
 void accounted_deinit(struct accounted *accounted)
 {
@@ -51,7 +55,7 @@ void known_seals_add(struct known_seals *seals, uint16_t actor, uint64_t sealed_
 
 int accounted_append_remarks(const struct accounted_remarks *remarks, struct buffer *out)
 {
-    uint8_t bytes[SEALS_LENGTH + TAIL_LENGTH];
+    uint8_t bytes[SEALS_LENGTH + TAIL_LENGTH + 1];
     uint8_t *at = bytes;
     if (remarks->seals.newest > 0) {
         at[0] = SEALS_TAG;
@@ -64,6 +68,9 @@ int accounted_append_remarks(const struct accounted_remarks *remarks, struct buf
         store_be64(at + 1, remarks->tail.number);
         event_id_encode_key(remarks->tail.at, at + 9);
         at += TAIL_LENGTH;
+    }
+    if (remarks->matches_dots) {
+        *at++ = DOTS_TAG;
     }
     return buffer_append(out, bytes_of(bytes, (size_t)(at - bytes)));
 }
@@ -83,14 +90,15 @@ static bool read_remarks(struct bytes encoded, struct accounted_remarks *out)
         out->seals = (struct known_seals){load_be32(rest.data + 1), load_be64(rest.data + 5)};
         rest = bytes_of(rest.data + SEALS_LENGTH, rest.length - SEALS_LENGTH);
     }
-    if (rest.length == TAIL_LENGTH &&
+    if (rest.length >= TAIL_LENGTH &&
         (rest.data[0] == TAIL_TAG || rest.data[0] == EXACT_TAIL_TAG)) {
         out->tail = (struct open_tail){.number = load_be64(rest.data + 1),
                                        .at = event_id_decode_key(rest.data + 9),
                                        .is_exact = rest.data[0] == EXACT_TAIL_TAG};
-        return out->tail.number < UINT64_MAX;
+        rest = bytes_of(rest.data + TAIL_LENGTH, rest.length - TAIL_LENGTH);
     }
-    return rest.length == 0;
+    out->matches_dots = rest.length == 1 && rest.data[0] == DOTS_TAG;
+    return (rest.length == 0 || out->matches_dots) && out->tail.number < UINT64_MAX;
 }
 
 bool accounted_is_well_formed(struct bytes encoded)
@@ -167,4 +175,45 @@ int accounted_cut(struct buffer *encoded, const struct version_vector *seals)
     }
     accounted_deinit(&accounted);
     return err ? err : accounted_append_remarks(&remarks, encoded);
+}
+
+enum cursor_dots accounted_dots(struct bytes encoded)
+{
+    if (encoded.length == 0) {
+        return CURSOR_DOTS_OPEN;
+    }
+    struct accounted_remarks remarks;
+    return read_remarks(encoded, &remarks) && remarks.matches_dots ? CURSOR_DOTS_MATCHED
+                                                                   : CURSOR_DOTS_SKIPPED;
+}
+
+int accounted_set_dots(struct buffer *encoded, enum dot_rule dots)
+{
+    assert(dots == DOTS_SKIPPED || dots == DOTS_MATCHED);
+    if (accounted_dots(buffer_bytes(encoded)) == CURSOR_DOTS_MATCHED) {
+        encoded->length--;
+    }
+    if (encoded->length == 0 && buffer_append(encoded, bytes_of(NOTHING, sizeof NOTHING))) {
+        return ERR_MEMORY;
+    }
+    const struct accounted_remarks remarks = {.matches_dots = dots == DOTS_MATCHED};
+    return accounted_append_remarks(&remarks, encoded);
+}
+
+int accounted_with_dots(struct bytes encoded, enum dot_rule dots, bool needs_rule,
+                        struct buffer *out)
+{
+    buffer_clear(out);
+    if (buffer_append(out, accounted_without_dots(encoded))) {
+        return ERR_MEMORY;
+    }
+    return needs_rule || out->length > 0 ? accounted_set_dots(out, dots) : 0;
+}
+
+struct bytes accounted_without_dots(struct bytes encoded)
+{
+    if (accounted_dots(encoded) == CURSOR_DOTS_MATCHED) {
+        encoded.length--;
+    }
+    return bytes_equal(encoded, bytes_of(NOTHING, sizeof NOTHING)) ? (struct bytes){0} : encoded;
 }

@@ -5,10 +5,12 @@
 // u32 `losses`, and `removals` (version_vector_encode). Remarks may follow, each after its tag:
 //   1: u32 `digest`, u64 `newest` of struct known_seals
 //   2, or 3 if it is exact: u64 `number`, and `at` (event_id_encode_key) of struct open_tail
+//   4: nothing; the reader has DOTS_MATCHED
 #pragma once
 
 #include "proto/model/events/event_id.h"
 #include "proto/model/events/version_vector.h"
+#include "proto/model/reading/glob.h"
 
 // Zero-initialised, it accounts for nothing.
 struct accounted {
@@ -67,6 +69,7 @@ struct open_tail {
 struct accounted_remarks {
     struct known_seals seals; // a reader in stable order may have passed these seals
     struct open_tail tail;
+    bool matches_dots; // see accounted_dots; a subscription never sets it
 };
 
 static inline bool accounted_has_remarks(const struct accounted_remarks *remarks)
@@ -81,3 +84,36 @@ int accounted_append_remarks(const struct accounted_remarks *remarks,
 // Returns empty remarks if the bytes are empty or not well formed. The tail is empty too if they
 // belong to another filter.
 struct accounted_remarks accounted_remarks_of(struct bytes encoded, uint32_t filter_hash);
+
+// --- The reader's rule for leading dots ----------------------------------------------------------
+
+// The rule of a read that starts at a cursor. A reader keeps its first rule for good, so libweir
+// and the HTTP front end record it in the reader's cursors.
+enum cursor_dots {
+    CURSOR_DOTS_OPEN, // no accounted bytes, as in a node's own cursor: the cluster's format decides
+    CURSOR_DOTS_SKIPPED, // bytes without the remark, which includes all that 1.3.0 wrote
+    CURSOR_DOTS_MATCHED,
+};
+
+enum cursor_dots accounted_dots(struct bytes encoded);
+
+// Returns `otherwise` if the rule is open.
+static inline enum dot_rule cursor_dots_rule(enum cursor_dots dots, enum dot_rule otherwise)
+{
+    if (dots == CURSOR_DOTS_OPEN) {
+        return otherwise;
+    }
+    return dots == CURSOR_DOTS_MATCHED ? DOTS_MATCHED : DOTS_SKIPPED;
+}
+
+// Records DOTS_SKIPPED or DOTS_MATCHED in the bytes. If they are empty, they become bytes that
+// account for nothing. ERR_MEMORY.
+int accounted_set_dots(struct buffer *encoded, enum dot_rule dots) MUST_CHECK;
+
+// Replaces the contents of `out` with a reader's bytes and its rule. Empty bytes stay empty unless
+// `needs_rule` is set, so that the rule stays open. ERR_MEMORY.
+int accounted_with_dots(struct bytes encoded, enum dot_rule dots, bool needs_rule,
+                        struct buffer *out) MUST_CHECK;
+
+// Returns the bytes without their rule. They are empty if the rule was all that they had.
+struct bytes accounted_without_dots(struct bytes encoded);

@@ -130,10 +130,7 @@ void subscription_definition_set_dots(struct subscription_definition *definition
                                       enum dot_rule dots)
 {
     assert(dots == DOTS_SKIPPED || dots == DOTS_MATCHED);
-    for (uint32_t i = 0; i < definition->entries_count; i++) {
-        struct filter_entry *entry = &definition->entries[i];
-        entry->dots = entry->is_exact ? DOTS_SKIPPED : dots;
-    }
+    filter_entries_set_dots(definition->entries, definition->entries_count, dots);
 }
 
 enum dot_rule subscription_definition_dots(const struct subscription_definition *definition)

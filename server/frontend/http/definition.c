@@ -14,7 +14,7 @@ int http_start_read(struct http *http, struct http_target *target,
     uint64_t number = 0;
     bool has_place =
         http_parameter_find(target, "from") != NULL || http_parameter_find(target, "since") != NULL;
-    int err = http_read_start(http, target, &text->cursor, &subscribe);
+    int err = http_read_start(http, target, &text->cursor, &subscribe, &text->dots);
     if (err == 0) {
         err = http_number_read(http, target, "from-number", 1, SEQUENCE_MAX, &number);
     }

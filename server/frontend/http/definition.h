@@ -7,7 +7,8 @@
 // Zero-initialised is valid. The caller frees `cursor`, into which the start may point.
 struct http_definition_text {
     struct buffer cursor;
-    bool has_start; // a parameter has said where to start
+    enum dot_rule dots; // for the patterns of a subscription with this start
+    bool has_start;     // a parameter has said where to start
 };
 
 int http_start_read(struct http *http, struct http_target *target,

@@ -186,6 +186,7 @@ int http_namespaces(struct http *http, struct http_request *asked)
     listing->is_array = http_accepts(&asked->head, "application/json");
     int err = pattern != NULL ? buffer_append(&listing->pattern, pattern->value) : 0;
     namespaces->pattern = buffer_bytes(&listing->pattern);
+    namespaces->dots = service_dots(http->config.service);
     const struct http_parameter *after = http_parameter_find(&asked->target, "after");
     namespaces->after_name = after != NULL ? after->value : bytes_of(NULL, 0);
     listing->left = UINT64_MAX;

@@ -41,6 +41,7 @@ static struct request page_after(const struct http *http, struct bytes name)
         .kind = REQUEST_NAMESPACES,
         .id = http->request_id,
         .namespaces = {.pattern = buffer_bytes(&total->pattern),
+                       .dots = service_dots(http->config.service),
                        .after_name = name,
                        .last_name = buffer_bytes(&total->before), // only saves work
                        .page_max = NAMESPACES_PAGE_MAX},

@@ -262,12 +262,19 @@ static int read_start(struct reading *reading)
                : http_number_read(http, target, "last", 1, LAST_EVENTS_MAX, &subscribe->start_last);
 }
 
+static enum dot_rule start_dots(const struct reading *reading)
+{
+    return cursor_dots_rule(accounted_dots(buffer_bytes(&reading->accounted)),
+                            service_dots(reading->http->config.service));
+}
+
 int http_read_start(struct http *http, struct http_target *target, struct buffer *cursor,
-                    struct request_subscribe *subscribe)
+                    struct request_subscribe *subscribe, enum dot_rule *dots_out)
 {
     struct reading reading = {.http = http, .target = target, .subscribe = subscribe};
     int err = read_start(&reading);
     *cursor = reading.start;
+    *dots_out = start_dots(&reading);
     subscribe->accounted = (struct bytes){0};
     buffer_deinit(&reading.accounted);
     return err;
@@ -477,6 +484,15 @@ static int choose_format(struct reading *reading, const struct http_head *head)
     return 0;
 }
 
+static void choose_dots(struct reading *reading)
+{
+    struct request_subscribe *subscribe = reading->subscribe;
+    reading->options.dots = start_dots(reading);
+    reading->options.depends_on_dots =
+        filter_entries_depend_on_dots(subscribe->entries, subscribe->entries_count);
+    filter_entries_set_dots(subscribe->entries, subscribe->entries_count, reading->options.dots);
+}
+
 static int read_request(struct reading *reading, struct http_request *asked)
 {
     struct http *http = reading->http;
@@ -591,6 +607,7 @@ int http_read(struct http *http, struct http_request *asked)
     if (err == 0 && reading.is_over) {
         http_answer(http, 204, NULL, (struct bytes){0});
     } else if (err == 0) {
+        choose_dots(&reading);
         request.subscribe.limit = reading.options.limit;
         request.subscribe.heartbeat_ms = (uint32_t)reading.options.heartbeat_ms;
         err = http_stream_new(http, &reading.options);

@@ -14,5 +14,6 @@ int http_read_data_form(struct http *http, struct http_target *target,
                         bool *embeds_json_out) MUST_CHECK;
 
 // Reads from, since and last. A start cursor is encoded into `cursor`, which the caller frees.
+// *dots_out is the rule for the patterns of a reader with this start.
 int http_read_start(struct http *http, struct http_target *target, struct buffer *cursor,
-                    struct request_subscribe *subscribe) MUST_CHECK;
+                    struct request_subscribe *subscribe, enum dot_rule *dots_out) MUST_CHECK;

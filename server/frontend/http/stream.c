@@ -154,6 +154,12 @@ static int merge_cursor(struct http_stream *stream, struct bytes encoded)
     return err;
 }
 
+static int take_accounted(struct http_stream *stream, const struct reply *reply)
+{
+    return accounted_with_dots(reply->accounted, stream->options.dots,
+                               stream->options.depends_on_dots, &stream->accounted);
+}
+
 // Takes the cursor of a reply. A JSON document tells its notices at its end, so the cursors of its
 // events must not account for them.
 static int take_position(struct http *http, const struct reply *reply)
@@ -163,11 +169,7 @@ static int take_position(struct http *http, const struct reply *reply)
     bool has_untold_notice =
         stream->options.format == HTTP_JSON && reply->kind == DELIVERY_MARK &&
         (reply->mark.kind == MARK_GONE || stream->gone.notice.names.length > 0);
-    if (err != 0 || has_untold_notice) {
-        return err;
-    }
-    buffer_clear(&stream->accounted);
-    return buffer_append(&stream->accounted, reply->accounted);
+    return err != 0 || has_untold_notice ? err : take_accounted(stream, reply);
 }
 
 static void put_cursor(struct http_stream *stream, struct json_writer *to)
@@ -447,12 +449,13 @@ static void end_badly(struct http *http, enum wire_error code, struct bytes text
 // Answers 410, with the cursor that is past the removed events if there is one.
 static void answer_gone(struct http *http, const struct reply *error)
 {
+    struct http_stream *stream = http->kept;
     struct buffer member = {0};
-    struct json_writer to = {.out = &member};
+    struct json_writer to = {.out = &member, .err = take_accounted(stream, error)};
     struct http_problem problem = http_problem_of(WIRE_GONE);
-    put_missing_keys(http->kept, &to);
-    struct bytes accounted = error->accounted;
-    struct bytes cursor = accounted.length > 0 ? error->error.resume_cursor : error->cursor;
+    put_missing_keys(stream, &to);
+    struct bytes accounted = buffer_bytes(&stream->accounted);
+    struct bytes cursor = error->accounted.length > 0 ? error->error.resume_cursor : error->cursor;
     if (cursor.length > 0) {
         json_write(&to, ",\"cursor\":\"");
         to.err =

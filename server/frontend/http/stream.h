@@ -19,6 +19,8 @@ struct http_stream_options {
     bool has_cursors;   // each event has the key "cursor"
     bool embeds_json;   // data that is JSON is written as a value
     bool continues_on_gone;
+    bool depends_on_dots; // so every cursor has to state the rule
+    enum dot_rule dots;
     uint64_t heartbeat_ms;
     uint64_t limit;    // events; 0: none
     struct bytes end;  // the cursor that it ends with, as text; empty: what the node has

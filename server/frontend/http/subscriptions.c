@@ -54,8 +54,11 @@ static int read_change(struct http *http, struct http_request *asked,
         return err;
     }
     err = http_definition_read(http, &asked->target, &change->definition);
-    return err != 0 ? err
-                    : subscription_definition_encode(&change->definition, &managing->definition);
+    if (err != 0) {
+        return err;
+    }
+    subscription_definition_set_dots(&change->definition, text->dots);
+    return subscription_definition_encode(&change->definition, &managing->definition);
 }
 
 static int read_tuning(struct http *http, struct http_request *asked, struct tuning *tuning_out)

@@ -92,7 +92,8 @@ int http_timers_list(struct http *http, struct http_request *asked)
     list->rows_max = (uint32_t)limit;
     list->from = from != NULL ? bytes_of(place, sizeof place) : bytes_of(NULL, 0);
     if (pattern != NULL) {
-        list->entries[list->entries_count++] = (struct filter_entry){.text = pattern->value};
+        list->entries[list->entries_count++] = (struct filter_entry){
+            .text = pattern->value, .dots = service_dots(http->config.service)};
     }
     return submit_read(http, asked, &request);
 }

@@ -153,8 +153,9 @@ END_TEST
 START_TEST(policies_are_listed_until_a_row_is_cut)
 {
     const struct weir_retention_action list = {sizeof list, WEIR_RETENTION_LIST};
-    const struct policy sent = {bytes_of_text("/a/**"), 1, 2, 3, 4, bytes_of_text("a/bc"), 5, 6,
-                                bytes_of_text("why")};
+    const struct policy sent = {
+        bytes_of_text("/a/**"), DOTS_SKIPPED, 1, 2, 3, 4, bytes_of_text("a/bc"), 5, 6,
+        bytes_of_text("why")};
     const struct weir_policy *policy;
     struct buffer rows = {0};
     ck_assert(policy_encode(&sent, &rows) == 0 && policy_encode(&sent, &rows) == 0);

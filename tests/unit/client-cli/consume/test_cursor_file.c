@@ -11,6 +11,7 @@
 #define CLUSTER "11111111-1111-4111-8111-111111111111"
 #define OTHER "22222222-2222-4222-8222-222222222222"
 #define ACCOUNTED "~7NPwkwAAAACBAQ4"
+#define ONLY_OLD_RULE "~AAAAAAAAAACA"
 
 static char folder[64];
 static char path[96];
@@ -94,7 +95,7 @@ START_TEST(side_files_count_until_the_first_write_deletes_them)
     expect_line("", "@20.1");
     write_file(".cluster", CLUSTER "\n");
     write_file(".resume", "@21.1" ACCOUNTED); // FILE was set back
-    expect_line(CLUSTER, "@20.1");
+    expect_line(CLUSTER, "@20.1" ONLY_OLD_RULE);
     write_file(".resume", "@15.1" ACCOUNTED);
     expect_line(CLUSTER, "@20.1" ACCOUNTED);
     expect_line(CLUSTER, "@20.1" ACCOUNTED);

@@ -187,6 +187,61 @@ START_TEST(accounted_removals_come_back_whatever_their_length)
 }
 END_TEST
 
+// Checks both forms of a cursor, and that the opaque one comes back from the bare one.
+static void check_rule(const char *opaque, enum cursor_dots expected)
+{
+    struct version_vector vector = {0};
+    struct buffer accounted = {0};
+    struct buffer text = {0};
+    ck_assert_int_eq(cursor_dots_of(opaque), expected);
+    ck_assert_int_eq(cursor_to_bare(opaque, &text, NULL), 0);
+    ck_assert_int_eq(cursor_dots_of((const char *)text.data), expected);
+    ck_assert_int_eq(cursor_parse(here(), buffer_bytes(&text), &vector, &accounted, NULL), 0);
+    buffer_clear(&text);
+    ck_assert_int_eq(cursor_format(here(), &vector, buffer_bytes(&accounted), &text), 0);
+    ck_assert(bytes_are(buffer_bytes(&text), opaque));
+    version_vector_deinit(&vector);
+    buffer_deinit(&accounted);
+    buffer_deinit(&text);
+}
+
+START_TEST(the_rule_for_dots_comes_back_beside_other_remarks)
+{
+    struct random random;
+    struct version_vector vector = {0};
+    random_init(&random, test_seed());
+    for (unsigned round = 0; round < test_rounds(1000); round++) {
+        fill(&random, &vector, (unsigned)random_below(&random, 200), 1000);
+        struct buffer accounted = {0};
+        struct buffer text = {0};
+        enum cursor_dots expected = CURSOR_DOTS_OPEN;
+        struct accounted_remarks remarks = {0};
+        if (random_below(&random, 2)) {
+            remarks.seals.newest = random_below(&random, 2);
+            remarks.tail.at = (struct event_id){.counter = 4, .actor = 4};
+            ck_assert_int_eq(accounted_encode(&(struct accounted){0}, 42, &accounted), 0);
+            ck_assert_int_eq(accounted_append_remarks(&remarks, &accounted), 0);
+            expected = CURSOR_DOTS_SKIPPED;
+        }
+        for (uint64_t changes = random_below(&random, 3); changes > 0; changes--) {
+            expected = random_below(&random, 2) ? CURSOR_DOTS_MATCHED : CURSOR_DOTS_SKIPPED;
+            ck_assert_int_eq(
+                accounted_set_dots(&accounted, cursor_dots_rule(expected, DOTS_SKIPPED)), 0);
+        }
+        struct accounted_remarks kept = accounted_remarks_of(buffer_bytes(&accounted), 42);
+        ck_assert_uint_eq(kept.seals.newest, remarks.seals.newest);
+        ck_assert_uint_eq(kept.tail.at.counter, remarks.tail.at.counter);
+        ck_assert_int_eq(accounted_cut(&accounted, &vector), 0);
+        ck_assert_int_eq(cursor_format(here(), &vector, buffer_bytes(&accounted), &text), 0);
+        ck_assert_int_eq(buffer_append(&text, bytes_of("", 1)), 0);
+        check_rule((const char *)text.data, expected);
+        buffer_deinit(&accounted);
+        buffer_deinit(&text);
+    }
+    version_vector_deinit(&vector);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("http_cursor");
@@ -197,5 +252,6 @@ int main(void)
     suite_add(suite, the_command_lines_cursors_are_taken);
     suite_add(suite, other_texts_are_refused);
     suite_add(suite, accounted_removals_come_back_whatever_their_length);
+    suite_add(suite, the_rule_for_dots_comes_back_beside_other_remarks);
     return check_main(suite);
 }
