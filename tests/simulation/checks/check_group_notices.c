@@ -13,6 +13,7 @@
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups_state.h"
 #include "tests/simulation/checks/check_notices.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 
@@ -164,12 +165,9 @@ void group_notices_check(struct ledger *ledger, unsigned coordinator, int64_t si
 {
     struct world *world = ledger->world;
     struct hearing hearing = {.ledger = ledger, .since_ns = since_ns, .flags = notice->flags};
-    uint32_t named = notice->flags & (GONE_MAYBE | GONE_SEVERAL)
-                         ? UINT32_MAX
-                         : names_matching(&(struct filter_entry){.text = notice->names});
-    for (unsigned name = 0; name < NAMES_COUNT; name++) {
-        hearing.names |= (uint32_t)ledger->wanted.has_name[name] << name & named;
-    }
+    uint32_t named =
+        notice->flags & (GONE_MAYBE | GONE_SEVERAL) ? UINT32_MAX : names_of_notice(notice->names);
+    hearing.names = wanted_names(&ledger->wanted) & named;
     enum verdict best = VERDICT_NEEDLESS;
     bool has_holes = false;
     for (unsigned i = 0; best != VERDICT_DUE && i < world->machines_count; i++) {

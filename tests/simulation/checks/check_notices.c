@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "tests/simulation/checks/exceptions.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/checks/stream.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -109,15 +110,6 @@ void notices_forget(struct stream *stream)
 }
 
 // --- Causes --------------------------------------------------------------------------------------
-
-static uint32_t names_of_reader(const struct stream *stream)
-{
-    uint32_t names = 0;
-    for (unsigned name = 0; name < NAMES_COUNT; name++) {
-        names |= (uint32_t)stream->wanted->has_name[name] << name;
-    }
-    return names;
-}
 
 // Whether the removal's position has an id above the reader's position.
 static bool reaches_reader(const struct stream *stream, const struct known_removal *known)
@@ -473,7 +465,7 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
     }
     const struct trial trial = {
         .stream = stream,
-        .names = names_of_reader(stream) & (is_maybe ? UINT32_MAX : named),
+        .names = wanted_names(stream->wanted) & (is_maybe ? UINT32_MAX : named),
         .is_maybe = is_maybe,
         .may_be_holes = is_maybe && has_words(text, "**") && !has_words(text, "/**"),
         .allowed = ALL_ALLOWANCES,
@@ -510,7 +502,7 @@ static int64_t check_notice(const struct stream *stream, uint32_t named, uint32_
 
 void notices_check_mark(struct stream *stream, const struct gone_notice *notice)
 {
-    uint32_t named = names_matching(&(struct filter_entry){.text = notice->names});
+    uint32_t named = names_of_notice(notice->names);
     int64_t until_ns = check_notice(stream, named, notice->flags, notice->names);
     account_until(stream, until_ns,
                   cannot_be_accounted_for(stream) ? ACCOUNTING_AFTER_WAIT : ACCOUNTING_DONE, false);

@@ -104,6 +104,34 @@ void check_erased(struct machine *machine, const struct known_removal *known,
     }
 }
 
+void check_tree_removed(struct machine *machine, const struct request_remove *request,
+                        const struct version_vector *held)
+{
+    const uint32_t names = remove_names(request);
+    for (uint32_t k = 0; k < held->count; k++) {
+        const struct version_entry entry = held->entries[k];
+        const struct history_strand *strand = branch_strand(machine, entry.actor);
+        uint64_t seal = history_seal_in(&machine->world->history, entry.actor,
+                                        &machine->store->published.vector);
+        for (uint32_t i = history_event_above(strand, MIN(entry.counter, seal)); i-- > 0;) {
+            const struct history_event *event = &strand->events[i];
+            if ((names >> event->name & 1) && event->removed_ns == 0) {
+                world_violation(machine->world, "removed",
+                                "m%u has removed the tree %.*s without event %" PRIu64 ".%u of %s",
+                                machine->index, (int)request->name.length, request->name.data,
+                                event->counter, entry.actor, HISTORY_NAMES[event->name]);
+                return;
+            }
+        }
+    }
+    if (request->is_now) {
+        const struct known_removal whole = {
+            .names = names, .targets = names, .removal.position.vector = *held};
+        check_erased(machine, &whole, held);
+    }
+    world_note(machine->world, RARE_TREE_REMOVED);
+}
+
 // Without a request, erased bytes leave within an hour.
 static void check_erased_in_time(struct world *world)
 {
@@ -263,7 +291,7 @@ static bool is_in_force(const struct machine *machine, const struct known_policy
     const struct removal_book *book = &machine->world->removals;
     for (uint32_t i = 0; i < book->policies_count; i++) {
         const struct known_policy *other = &book->policies[i];
-        if (other->names == known->names && event_id_compare(other->id, known->id) > 0 &&
+        if (other->pattern == known->pattern && event_id_compare(other->id, known->id) > 0 &&
             is_held(machine, other)) {
             return false;
         }

@@ -43,6 +43,10 @@ void check_swept(struct world *world);
 // The disk has no copy of the events inside `held` that this removal takes, parked or not.
 void check_erased(struct machine *machine, const struct known_removal *known,
                   const struct version_vector *held);
+// The machine has answered an `rm --tree`. No event of that tree inside `held` is left, and after
+// `--now` no copy of one.
+void check_tree_removed(struct machine *machine, const struct request_remove *request,
+                        const struct version_vector *held);
 // Erased bytes leave within an hour, and a full node frees itself. Removes most events.
 void check_space_returns(struct world *world);
 

@@ -16,9 +16,9 @@
 #include "tests/simulation/harness/world.h"
 
 const char *const HISTORY_NAMES[NAMES_COUNT] = {
-    "/orders/eu/1", "/orders/eu/2", "/orders/us/1", "/orders/us/2", "/users/1",   "/users/2",
-    "/users/3",     "/metrics/cpu", "/metrics/mem", "/log",         "plain-name", "/a/b/c/d/e",
-    "/orders/eu/n", "/users/n",     "/accounts/7",  "/orders/eu/t", "/metrics/t", "/users/t",
+    "/orders/eu/1", "/orders/eu/2", "/orders/us/1", "/orders/.us/2", "/users/1",    "/users/2",
+    "/users/.",     "/metrics/cpu", "/.links/m",    "/log",          "plain-name",  "/a/b/c/d/e",
+    "/orders/eu/n", "/users/n",     "/accounts/.7", "/orders/eu/t",  "/metrics/.t", "/users/t",
 };
 
 void history_init(struct history *history, struct world *world)
@@ -392,7 +392,7 @@ void history_add_chunk(struct history *history, const struct machine *writer,
         if (added->name != NAME_SYSTEM && added->was.actor == 0) {
             check_produce(history, writer, strand, header->actor, added);
         } else if (added->name == NAME_SYSTEM && !strand->is_branch) {
-            ledgers_take_event(history->world, id, strand->chunks_count - 1, &event);
+            ledgers_take_event(writer, id, strand->chunks_count - 1, &event);
             access_book_take(history->world->access, id, strand->chunks_count - 1, &event);
             take_retired(history, id, &event);
             series_book_take(&history->world->series, id, &event);

@@ -205,8 +205,8 @@ bool ledger_keeps_route(const struct ledger *ledger, unsigned machine, struct le
 // Returns NULL if no ledger has this name.
 struct ledger *ledger_named(struct world *world, struct bytes name);
 
-// An event of the system that some machine holds for the first time.
-void ledgers_take_event(struct world *world, struct event_id id, uint32_t chunk,
+// An event of the system that `writer` is the first to hold.
+void ledgers_take_event(const struct machine *writer, struct event_id id, uint32_t chunk,
                         const struct event *event);
 // A machine holds a chunk from now on.
 void ledgers_hold(struct world *world, unsigned machine, uint16_t actor, uint32_t chunk);

@@ -7,6 +7,7 @@
 #include "proto/model/subscriptions/checkpoint_tail.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups_state.h"
+#include "tests/simulation/checks/check_dots.h"
 #include "tests/simulation/checks/check_group_notices.h"
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/checks/ledger.h"
@@ -120,8 +121,8 @@ static void take_tail(struct ledger *ledger, struct bytes tail)
     }
 }
 
-static void take_record(struct ledger *ledger, struct event_id id, uint32_t chunk,
-                        struct bytes data)
+static void take_record(struct ledger *ledger, const struct machine *writer, struct event_id id,
+                        uint32_t chunk, struct bytes data)
 {
     struct world *world = ledger->world;
     struct subscription_event event;
@@ -132,6 +133,9 @@ static void take_record(struct ledger *ledger, struct event_id id, uint32_t chun
     }
     if (event.kind == SUBSCRIPTION_TUNED) {
         return; // it excuses nothing that a consumer sees
+    }
+    if (event.kind == SUBSCRIPTION_CREATED || event.kind == SUBSCRIPTION_RESET) {
+        dots_check_definition(ledger, writer, &event.definition);
     }
     bool is_checkpoint = event.kind == SUBSCRIPTION_CHECKPOINT;
     struct ledger_records *records = is_checkpoint ? &ledger->checkpoints : &ledger->changes;
@@ -192,13 +196,14 @@ static void take_parked(struct ledger *ledger, struct event_id id, const struct 
     }
 }
 
-void ledgers_take_event(struct world *world, struct event_id id, uint32_t chunk,
+void ledgers_take_event(const struct machine *writer, struct event_id id, uint32_t chunk,
                         const struct event *event)
 {
+    struct world *world = writer->world;
     struct ledger *about = ledger_of(world, event->name, SUBSCRIPTIONS_NAMESPACE);
     struct ledger *parked = ledger_of(world, event->name, PARKED_NAMESPACE);
     if (about) {
-        take_record(about, id, chunk, event->data);
+        take_record(about, writer, id, chunk, event->data);
     } else if (parked) {
         take_parked(parked, id, event);
     }

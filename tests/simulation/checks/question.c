@@ -157,6 +157,7 @@ static void choose_namespaces(struct question *question, struct random *random)
         question->wanted.entries_count == 1 && !question->wanted.entries[0].is_exact
             ? question->wanted.entries[0].text
             : bytes_of_text("**");
+    namespaces->dots = question->wanted.dots;
     namespaces->after_name = bytes_of_text(question->after_name);
     namespaces->page_max = (uint32_t)below(random, NAMES_PLAIN + 1);
 }

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 
 #include "client/core/events.h"
-#include "proto/model/reading/glob.h"
 #include "proto/model/reading/namespace_row.h"
 #include "tests/simulation/checks/check_causes.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/checks/question.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -201,11 +201,10 @@ static void count_names(const struct world *world, const struct version_vector *
     }
 }
 
-static bool is_asked_for(const struct question *question, const struct glob *glob, unsigned name)
+static bool is_asked_for(const struct question *question, uint32_t names, unsigned name)
 {
     struct bytes text = bytes_of_text(HISTORY_NAMES[name]);
-    return glob_matches(glob, text) &&
-           bytes_compare(text, question->request.namespaces.after_name) > 0;
+    return (names >> name & 1) && bytes_compare(text, question->request.namespaces.after_name) > 0;
 }
 
 static void complain_of_name(const struct question *question, const char *name, const char *what)
@@ -236,9 +235,8 @@ static void judge_row(const struct question *question, const char *name,
 }
 
 // Rows come in the order of names; behind the last of a page is nothing, unless it says so.
-static void judge_rows(const struct question *question, const struct reply *reply,
-                       const struct glob *glob, const struct known_name *low,
-                       const struct known_name *high)
+static void judge_rows(const struct question *question, const struct reply *reply, uint32_t names,
+                       const struct known_name *low, const struct known_name *high)
 {
     struct bytes rest = reply->namespaces.rows;
     struct bytes last = {0};
@@ -250,7 +248,7 @@ static void judge_rows(const struct question *question, const struct reply *repl
         while (name < NAMES_COUNT && !bytes_equal(row.name, bytes_of_text(HISTORY_NAMES[name]))) {
             name++;
         }
-        if (name == NAMES_COUNT || !is_asked_for(question, glob, name) ||
+        if (name == NAMES_COUNT || !is_asked_for(question, names, name) ||
             bytes_compare(row.name, last) <= 0) {
             complain_of_name(question, name == NAMES_COUNT ? "a name" : HISTORY_NAMES[name],
                              "it did not ask, or not again");
@@ -261,7 +259,7 @@ static void judge_rows(const struct question *question, const struct reply *repl
         judge_row(question, HISTORY_NAMES[name], &row, &low[name], &high[name]);
     }
     for (unsigned name = 0; name < NAMES_COUNT; name++) {
-        bool is_due = low[name].events > 0 && is_asked_for(question, glob, name) &&
+        bool is_due = low[name].events > 0 && is_asked_for(question, names, name) &&
                       (!reply->namespaces.more ||
                        bytes_compare(bytes_of_text(HISTORY_NAMES[name]), last) < 0);
         if (is_due && !is_told[name] && !question->machine->is_rotten) {
@@ -275,15 +273,13 @@ static void judge_namespaces(struct question *question, const struct reply *repl
     struct known_name low[NAMES_COUNT + 1];
     struct known_name high[NAMES_COUNT + 1];
     struct version_vector now = {0};
-    struct glob *glob;
-    struct reason reason;
-    memory_must(glob_compile(question->request.namespaces.pattern, &glob, &reason));
+    const struct request_namespaces *asked = &question->request.namespaces;
+    const struct filter_entry pattern = {.text = asked->pattern, .dots = asked->dots};
     question_most_held(question, &now);
     count_names(question->world, &question->floor, false, low);
     count_names(question->world, &now, true, high);
-    judge_rows(question, reply, glob, low, high);
+    judge_rows(question, reply, names_matching(&pattern), low, high);
     version_vector_deinit(&now);
-    glob_free(glob);
 }
 
 void question_judge_answer(struct question *question, const struct reply *reply)

@@ -9,14 +9,15 @@
 #include "proto/model/cluster/member_event.h"
 #include "proto/model/numbered/timer.h"
 #include "proto/model/numbered/trimmed.h"
-#include "proto/model/reading/glob.h"
 #include "proto/model/removal/ttl.h"
 #include "proto/model/subscriptions/subscription_event.h"
 #include "storage/commit/commit.h"
 #include "storage/removal/gone_records.h"
 #include "tests/simulation/checks/branch.h"
+#include "tests/simulation/checks/check_dots.h"
 #include "tests/simulation/checks/check_group_notices.h"
 #include "tests/simulation/checks/ledger.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 
@@ -96,25 +97,6 @@ void removal_book_note_spared(struct removal_book *book, const struct machine *m
 static bool has_prefix(struct bytes name, const char *prefix)
 {
     return name.length >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
-}
-
-uint32_t names_matching(const struct filter_entry *entry)
-{
-    struct glob *glob = NULL;
-    struct reason reason;
-    uint32_t names = 0;
-    if (has_prefix(entry->text, PARKED_NAMESPACE)) {
-        return 1U << NAME_SYSTEM;
-    }
-    if (!entry->is_exact) {
-        memory_must(glob_compile(entry->text, &glob, &reason));
-    }
-    for (unsigned i = 0; i < NAMES_COUNT; i++) {
-        struct bytes name = bytes_of_text(HISTORY_NAMES[i]);
-        names |= (uint32_t)(glob ? glob_matches(glob, name) : bytes_equal(entry->text, name)) << i;
-    }
-    glob_free(glob);
-    return names;
 }
 
 bool known_removal_takes(const struct known_removal *known, uint16_t actor,
@@ -365,6 +347,7 @@ static void take_removal(struct removal_book *book, const struct machine *writer
                          struct known_removal known, struct bytes data)
 {
     memory_must(removal_decode(data, &known.removal));
+    known.pattern = hash64(known.removal.names.text);
     known.names = names_matching(&known.removal.names);
     if (namespace_is_timer(known.removal.names.text)) {
         known.targets = 1U << history_name_of(timer_target_of(known.removal.names.text));
@@ -388,6 +371,7 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     known.removal.trimmed.data = NULL; // only its length is used
     known.at_ns = book->world->schedule.now.ns;
     world_trace(book->world, "removal", known.id.actor, known.id.counter, known.names);
+    dots_check_removal(writer, &known);
     removal_check_cause(book, writer, &known);
     for (unsigned i = 0; i < book->world->ledgers_count; i++) {
         group_notices_check_removal(book->world->ledgers[i], &known);
@@ -419,16 +403,21 @@ static void take_loss(struct removal_book *book, const struct machine *writer, s
     add_removal(book, writer, known);
 }
 
-static void take_policy(struct removal_book *book, struct event_id id, uint32_t chunk,
-                        struct bytes data)
+static void take_policy(struct removal_book *book, const struct machine *writer,
+                        struct known_policy known, const struct event *event)
 {
-    struct known_policy known = {.id = id, .chunk = chunk};
+    struct bytes data = event->data;
     memory_must(policy_next(&data, &known.policy));
-    known.names = names_matching(&(struct filter_entry){.text = known.policy.glob});
+    const struct filter_entry names = policy_names(&known.policy);
+    known.pattern = hash64(names.text);
+    known.names = names_matching(&names);
+    known.is_deletion = !policy_has_limit(&known.policy);
     known.policy.glob = bytes_of(NULL, 0);
     for (struct bytes name; policy_next_name(&known.policy.done_by, &name);) {
         known.done_by |= 1U << ledger_named(book->world, name)->index;
     }
+    world_trace(book->world, "policy", known.id.actor, known.id.counter, known.names);
+    dots_check_policy(writer, &known, event_was(event).actor != 0);
     book->policies = memory_grow(book->policies, &book->policies_capacity, book->policies_count + 1,
                                  sizeof known);
     book->policies[book->policies_count++] = known;
@@ -527,8 +516,8 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
                      (struct known_removal){.id = id, .is_on_branch = strand->is_branch},
                      event->data);
     } else if (bytes_equal(event->name, bytes_of_text(RETENTION_NAMESPACE))) {
-        take_policy(book, id, strand->is_branch ? UINT32_MAX : strand->chunks_count - 1,
-                    event->data);
+        uint32_t chunk = strand->is_branch ? UINT32_MAX : strand->chunks_count - 1;
+        take_policy(book, writer, (struct known_policy){.id = id, .chunk = chunk}, event);
     } else if (bytes_equal(event->name, bytes_of_text(MEMBERS_NAMESPACE))) {
         take_loss(book, writer, id, event->data);
     } else if (added->name != NAME_SYSTEM && added->was.actor != 0) {
@@ -602,6 +591,8 @@ void removal_book_check_holes(const struct machine *machine, const struct histor
         }
         if (event->kind == KIND_REMOVAL && strand->is_series) {
             check_swept_trim(machine, event);
+        } else if (event->kind == KIND_REMOVAL) {
+            dots_check_swept(machine, &machine->world->removals.removals[event->removal]);
         }
         if (history_may_be_superseded(&machine->world->history, strand, known->event_first + i) ||
             is_replaced_by_rescue(&machine->world->removals, actor, event)) {

@@ -20,6 +20,7 @@ struct known_removal {
     struct version_vector sources; // as in its details
     struct position finished_by;   // likewise: the ids of those generations
     struct removal removal;        // without its names
+    uint64_t pattern;              // the hash of its name or pattern
     uint32_t names;   // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
     uint32_t targets; // the same for the names whose timers it erases
     bool is_on_branch;
@@ -42,7 +43,9 @@ struct known_policy {
     struct policy policy; // without its glob and `done_by`
     uint32_t done_by;     // a bit for each ledger
     uint32_t chunk;       // of its strand; UINT32_MAX on a branch
+    uint64_t pattern;     // the hash of its glob; the same for all versions of a policy
     uint32_t names;
+    bool is_deletion;
     int64_t came_ns[HOSTS_WITH_PATHS_MAX]; // by machine: when it last arrived there, or 0
     int64_t
         receipt_ns[HOSTS_WITH_PATHS_MAX]; // when the machine first confirmed it to a member, or 0
@@ -153,8 +156,14 @@ struct serving {
 void removal_book_check_served(struct world *world, const struct serving *serving, uint16_t actor,
                                const struct history_event *event);
 
-// Returns the bits of the names that a name or a pattern matches, as in struct known_removal.
-uint32_t names_matching(const struct filter_entry *entry);
+// Returns the bits of the names that an `rm` of a namespace or tree asks for.
+uint32_t remove_names(const struct request_remove *request);
+
+// Whether the writer must have known this version of a policy when it decided on the events that it
+// is storing now. A version on a branch, after a seal or in a lost range may have ceased to count.
+bool policy_must_be_known(const struct machine *writer, const struct known_policy *known);
+// Whether it can have been the newest version that the writer knew then.
+bool policy_can_be_in_force(const struct machine *writer, const struct known_policy *known);
 
 // Checks a new removal against the requests, policies and clocks, before its events are marked.
 void removal_check_cause(const struct removal_book *book, const struct machine *writer,

@@ -7,6 +7,7 @@
 
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/checks/ledger.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/checks/removal_book.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -74,7 +75,7 @@ static bool may_be_of_age_limit(const struct judging *judging)
     const struct known_removal *known = judging->known;
     for (uint32_t i = 0; i < judging->book->policies_count; i++) {
         const struct known_policy *policy = &judging->book->policies[i];
-        if (policy->names == known->names && policy->policy.age_ms != 0) {
+        if (policy->pattern == known->pattern && policy->policy.age_ms != 0) {
             return !known->removal.names.is_exact;
         }
     }
@@ -142,6 +143,13 @@ static struct survivors count_after(const struct judging *judging, struct event_
     return (struct survivors){low, low > 0 ? judging->matches[low - 1].bytes : 0};
 }
 
+uint32_t remove_names(const struct request_remove *request)
+{
+    return request->is_tree
+               ? names_of_tree(request->name)
+               : names_matching(&(struct filter_entry){.text = request->name, .is_exact = true});
+}
+
 static bool is_requested(const struct judging *judging, struct event_id id,
                          const struct history_event *event)
 {
@@ -154,7 +162,7 @@ static bool is_requested(const struct judging *judging, struct event_id id,
                 (named && event_id_compare(named->was, id) == 0)) {
                 return true;
             }
-        } else if (bytes_equal(request->name, bytes_of_text(HISTORY_NAMES[event->name])) &&
+        } else if ((remove_names(request) >> event->name & 1) &&
                    (event_id_is_none(request->before_id) ||
                     event_id_compare(id, request->before_id) < 0) &&
                    (request->before_time_ms == 0 ||
@@ -170,8 +178,7 @@ static bool is_target_removed(const struct removal_book *book, const struct hist
 {
     for (uint32_t i = 0; i < book->requests_count; i++) {
         const struct request_remove *request = &book->requests[i];
-        if (remove_is_unbounded(request) &&
-            bytes_equal(request->name, bytes_of_text(HISTORY_NAMES[timer->target]))) {
+        if (remove_is_unbounded(request) && (remove_names(request) >> timer->target & 1)) {
             return true;
         }
     }
@@ -286,7 +293,7 @@ static bool is_over_limit(const struct judging *judging, const struct known_poli
         return (known->names >> event->name & 1) && policy->last > 0 &&
                judging->survivors.events >= policy->last;
     }
-    if (known->names != judging->known->names) {
+    if (known->pattern != judging->known->pattern || known->names != judging->known->names) {
         return false;
     }
     if (is_finished(judging, known, id, event)) {
@@ -300,9 +307,7 @@ static bool is_over_limit(const struct judging *judging, const struct known_poli
            reaches_size(policy, count_after(judging, id));
 }
 
-// Whether the keeper must have known this version of a policy when it decided on its removal. A
-// version on a branch, after a seal or in a lost range may have ceased to count.
-static bool must_have_heard(const struct machine *writer, const struct known_policy *known)
+bool policy_must_be_known(const struct machine *writer, const struct known_policy *known)
 {
     const struct history_strand *strand = writer->world->history.strands[known->id.actor];
     if (known->chunk == UINT32_MAX || strand->chunks[known->chunk].is_lost ||
@@ -319,13 +324,13 @@ static bool must_have_heard(const struct machine *writer, const struct known_pol
     return (has_held || has_confirmed) && writer->frozen_until.ns < before_ns;
 }
 
-static bool can_be_in_force(const struct judging *judging, const struct known_policy *known)
+bool policy_can_be_in_force(const struct machine *writer, const struct known_policy *known)
 {
-    const struct machine *writer = judging->writer;
-    for (uint32_t i = 0; i < judging->book->policies_count; i++) {
-        const struct known_policy *other = &judging->book->policies[i];
-        if (other->names == known->names && event_id_compare(other->id, known->id) > 0 &&
-            must_have_heard(writer, other)) {
+    const struct removal_book *book = &writer->world->removals;
+    for (uint32_t i = 0; i < book->policies_count; i++) {
+        const struct known_policy *other = &book->policies[i];
+        if (other->pattern == known->pattern && event_id_compare(other->id, known->id) > 0 &&
+            policy_must_be_known(writer, other)) {
             return false;
         }
     }
@@ -357,7 +362,7 @@ static bool has_cause(const struct judging *judging, struct event_id id,
     }
     for (uint32_t i = 0; i < book->policies_count; i++) {
         if (is_over_limit(judging, &book->policies[i], id, event) &&
-            can_be_in_force(judging, &book->policies[i])) {
+            policy_can_be_in_force(judging->writer, &book->policies[i])) {
             return true;
         }
     }

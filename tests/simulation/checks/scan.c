@@ -6,6 +6,9 @@
 
 #include "client/core/events.h"
 #include "tests/simulation/checks/check_causes.h"
+#include "tests/simulation/checks/names.h"
+#include "tests/simulation/clients/http_gateway.h"
+#include "tests/simulation/clients/plain_client.h"
 #include "tests/simulation/harness/memory.h"
 #include "tests/simulation/harness/world.h"
 
@@ -18,14 +21,32 @@ static const char *const SELECTIONS[][3] = {
     {"**"},
 };
 
+static uint32_t fill_entries(const struct scan *scan, struct filter_entry *entries)
+{
+    uint32_t count = 0;
+    for (; scan->patterns[count]; count++) {
+        entries[count] =
+            (struct filter_entry){.text = bytes_of_text(scan->patterns[count]), .dots = scan->dots};
+    }
+    return count;
+}
+
+static void set_dots(struct scan *scan, enum dot_rule dots)
+{
+    struct filter_entry entries[sizeof *SELECTIONS / sizeof **SELECTIONS];
+    scan->dots = dots;
+    scan->names = 0;
+    for (uint32_t i = fill_entries(scan, entries); i-- > 0;) {
+        scan->names |= names_matching(&entries[i]);
+    }
+}
+
 struct scan *scan_new(struct random *random, struct event_id recent, bool is_http)
 {
     struct scan *scan = memory_new(1, sizeof *scan);
     scan->kind = (enum scan_kind)random_below(random, is_http ? SCAN_LAST : SCAN_LAST + 1);
     scan->patterns = SELECTIONS[random_below(random, sizeof SELECTIONS / sizeof *SELECTIONS)];
-    for (const char *const *pattern = scan->patterns; *pattern; pattern++) {
-        scan->names |= names_matching(&(struct filter_entry){.text = bytes_of_text(*pattern)});
-    }
+    set_dots(scan, random_below(random, 2) ? DOTS_MATCHED : DOTS_SKIPPED);
     if (scan->kind == SCAN_RANGE) {
         scan->from = recent;
     } else if (scan->kind == SCAN_LAST) {
@@ -40,15 +61,6 @@ void scan_free(struct scan *scan)
         free(scan->ids);
         free(scan);
     }
-}
-
-static uint32_t fill_entries(const struct scan *scan, struct filter_entry *entries)
-{
-    uint32_t count = 0;
-    for (; scan->patterns[count]; count++) {
-        entries[count] = (struct filter_entry){.text = bytes_of_text(scan->patterns[count])};
-    }
-    return count;
 }
 
 void scan_fill_request(const struct scan *scan, struct request *request)
@@ -102,10 +114,13 @@ static void take_events(struct scan *scan, struct world *world, struct bytes sli
     }
 }
 
-bool scan_take(struct scan *scan, struct world *world, const struct reply *reply)
+bool scan_take(struct scan *scan, const struct plain_client *client, const struct reply *reply)
 {
+    if (reply->kind == REPLY_SUBSCRIBED) {
+        set_dots(scan, http_gateway_dots(client->http, scan->dots));
+    }
     if (reply->kind == DELIVERY_SLICES || reply->kind == REPLY_EVENTS) {
-        take_events(scan, world, reply->events);
+        take_events(scan, client->world, reply->events);
     }
     scan->was_told |= reply->kind == DELIVERY_MARK && reply->mark.kind == MARK_GONE;
     return reply->kind == REPLY_EVENTS || reply->kind == DELIVERY_END;

@@ -3,9 +3,12 @@
 #pragma once
 
 #include "proto/base/random.h"
+#include "proto/model/reading/glob.h"
 #include "proto/model/requests/reply.h"
 #include "proto/model/requests/request.h"
 #include "tests/simulation/checks/history.h"
+
+struct plain_client;
 
 enum scan_kind {
     SCAN_RANGE,  // a subscription from an id on
@@ -17,9 +20,10 @@ struct scan {
     enum scan_kind kind;
     bool is_linearizable;
     const char *const *patterns; // ends with NULL
-    uint32_t names;              // a bit for each name that they match
-    struct event_id from;        // the scan does not ask for lower ids
-    uint32_t events_max;         // SCAN_LAST
+    enum dot_rule dots;
+    uint32_t names;       // a bit for each name that they match
+    struct event_id from; // the scan does not ask for lower ids
+    uint32_t events_max;  // SCAN_LAST
 
     // The answer.
     struct event_id *ids; // of the events of a series, in order
@@ -37,7 +41,7 @@ void scan_free(struct scan *scan); // accepts NULL
 void scan_fill_request(const struct scan *scan, struct request *request);
 
 // Takes a reply other than an error. Returns whether it is the last one.
-bool scan_take(struct scan *scan, struct world *world, const struct reply *reply);
+bool scan_take(struct scan *scan, const struct plain_client *client, const struct reply *reply);
 // Tells the checker of causes about the events of a finished scan.
 void scan_note_shown(const struct scan *scan, struct world *world, unsigned machine,
                      struct instant asked_at);

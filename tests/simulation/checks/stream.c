@@ -8,6 +8,7 @@
 #include "proto/model/removal/gone_notice.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/exceptions.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/clients/http_gateway.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -103,7 +104,7 @@ void stream_take_notice(struct stream *stream, const struct gone_notice *notice)
 {
     struct version_vector up_to = {0};
     struct bytes rest = notice->up_to;
-    uint32_t names = names_matching(&(struct filter_entry){.text = notice->names});
+    uint32_t names = names_of_notice(notice->names);
     memory_must(version_vector_decode(&rest, &up_to));
     for (unsigned name = 0; name < NAMES_COUNT; name++) {
         if ((names >> name & 1) || (notice->flags & GONE_SEVERAL)) {

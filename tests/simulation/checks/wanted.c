@@ -6,31 +6,45 @@
 
 #include "proto/model/events/event.h"
 #include "proto/model/numbered/timer.h"
-#include "proto/model/reading/glob.h"
 #include "proto/model/removal/ttl.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/harness/memory.h"
 
-static const char *const PATTERNS[] = {"/orders/**", "/orders/eu/*", "/users/?", "/metrics/*",
-                                       "plain-name", "/a/**",        "/log",     "/users/[12]"};
+// If one may overlap with a policy's pattern, a name of the history must match both. The checker of
+// notices knows only those names.
+static const char *const PATTERNS[] = {"/orders/**", "/orders/eu/*", "/users/?",
+                                       "/metrics/*", "plain-name",   "/a/**",
+                                       "/log",       "/users/[12]",  "/.links/*"};
 enum { PATTERNS_COUNT = sizeof PATTERNS / sizeof PATTERNS[0] };
 
-static void add_pattern(struct wanted *wanted, const char *text)
+void wanted_set_dots(struct wanted *wanted, enum dot_rule dots)
 {
-    struct glob *glob = NULL;
-    struct reason reason;
-    wanted->entries[wanted->entries_count++].text = bytes_of_text(text);
-    memory_must(glob_compile(bytes_of_text(text), &glob, &reason));
-    for (unsigned name = 0; name < NAMES_COUNT; name++) {
-        wanted->has_name[name] |= glob_matches(glob, bytes_of_text(HISTORY_NAMES[name]));
+    uint32_t names = wanted->entries_count == 0 ? UINT32_MAX : 0;
+    wanted->dots = dots;
+    for (uint32_t i = 0; i < wanted->entries_count; i++) {
+        struct filter_entry *entry = &wanted->entries[i];
+        entry->dots = entry->is_exact ? DOTS_SKIPPED : dots;
+        names |= names_matching(entry);
     }
-    glob_free(glob);
+    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+        wanted->has_name[name] = names >> name & 1;
+    }
 }
 
-static void add_name(struct wanted *wanted, unsigned name)
+uint32_t wanted_names(const struct wanted *wanted)
 {
-    wanted->entries[wanted->entries_count++] =
-        (struct filter_entry){.text = bytes_of_text(HISTORY_NAMES[name]), .is_exact = true};
-    wanted->has_name[name] = true;
+    uint32_t names = 0;
+    for (unsigned name = 0; name < NAMES_COUNT; name++) {
+        names |= (uint32_t)wanted->has_name[name] << name;
+    }
+    return names;
+}
+
+bool wanted_depends_on_dots(const struct wanted *wanted)
+{
+    struct wanted other = *wanted;
+    wanted_set_dots(&other, wanted->dots == DOTS_SKIPPED ? DOTS_MATCHED : DOTS_SKIPPED);
+    return wanted_names(&other) != wanted_names(wanted);
 }
 
 static void choose_conditions(struct wanted *wanted, struct random *random, uint64_t now_ms)
@@ -54,17 +68,15 @@ void wanted_choose(struct wanted *wanted, struct random *random, bool may_have_c
                    uint64_t now_ms)
 {
     uint64_t count = random_below(random, WANTED_ENTRIES_MAX);
-    *wanted = (struct wanted){0};
+    *wanted = (struct wanted){.entries_count = (uint32_t)count};
     for (uint64_t i = 0; i < count; i++) {
-        if (random_below(random, 3) == 0) {
-            add_name(wanted, (unsigned)random_below(random, NAMES_PLAIN));
-        } else {
-            add_pattern(wanted, PATTERNS[random_below(random, PATTERNS_COUNT)]);
-        }
+        bool is_exact = random_below(random, 3) == 0;
+        const char *text = is_exact ? HISTORY_NAMES[random_below(random, NAMES_PLAIN)]
+                                    : PATTERNS[random_below(random, PATTERNS_COUNT)];
+        wanted->entries[i] =
+            (struct filter_entry){.text = bytes_of_text(text), .is_exact = is_exact};
     }
-    for (unsigned name = 0; name < NAMES_COUNT && count == 0; name++) {
-        wanted->has_name[name] = true;
-    }
+    wanted_set_dots(wanted, random_below(random, 2) ? DOTS_MATCHED : DOTS_SKIPPED);
     if (may_have_conditions && random_below(random, 2) == 0) {
         choose_conditions(wanted, random, now_ms);
     }
@@ -86,6 +98,10 @@ void wanted_describe(const struct wanted *wanted, char *text, size_t length)
         struct bytes entry = wanted->entries[i].text;
         at += (size_t)snprintf(text + at, length - at, "%s%.*s", i > 0 ? " or " : "",
                                (int)entry.length, (const char *)entry.data);
+    }
+    if (wanted_depends_on_dots(wanted) && at < length) {
+        at += (size_t)snprintf(text + at, length - at, ", %s leading dots",
+                               wanted->dots == DOTS_SKIPPED ? "without" : "with");
     }
     if (wanted->attribute_value != '\0' && at < length) {
         at += (size_t)snprintf(text + at, length - at, ", with " EVENT_ATTRIBUTE "=%c",

@@ -16,16 +16,23 @@ enum {
 struct wanted {
     struct filter_entry entries[WANTED_ENTRIES_MAX];
     uint32_t entries_count; // 0: everything
+    enum dot_rule dots;     // of all its patterns
     bool has_name[NAMES_COUNT + 1];
     struct attribute_match attribute;
     char attribute_value; // '\0': any, or none
     uint64_t timestamp_min_ms;
 };
 
-// Chooses names, and perhaps what the events must have besides.
+// Chooses names and their rule for dots, and perhaps what the events must have besides.
 // `now_ms`: about the time of new events.
 void wanted_choose(struct wanted *wanted, struct random *random, bool may_have_conditions,
                    uint64_t now_ms);
+
+void wanted_set_dots(struct wanted *wanted, enum dot_rule dots);
+// Whether the two rules of a reader select different names of the history.
+bool wanted_depends_on_dots(const struct wanted *wanted);
+// Returns a bit for each name.
+uint32_t wanted_names(const struct wanted *wanted);
 
 void wanted_fill(const struct wanted *wanted, struct request_subscribe *subscribe);
 

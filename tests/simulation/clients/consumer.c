@@ -59,6 +59,8 @@ static void take_start(struct consumer *consumer, struct bytes encoded)
         memory_must(version_vector_decode(&rest, &start));
     }
     if (!consumer->has_started) {
+        wanted_set_dots(&consumer->wanted,
+                        http_gateway_dots(consumer->http, consumer->wanted.dots));
         stream_pass(&consumer->stream, &start);
         consumer->stream.fresh_ns = consumer->world->schedule.now.ns;
         notices_start_fresh(&consumer->stream);
@@ -323,6 +325,10 @@ static void subscribe(struct consumer *consumer)
 {
     struct request request = {.kind = REQUEST_SUBSCRIBE};
     struct buffer cursor = {0};
+    if (consumer->http && !consumer->has_started) {
+        // The node will choose, and an error before the start may be about either rule.
+        wanted_set_dots(&consumer->wanted, DOTS_MATCHED);
+    }
     wanted_fill(&consumer->wanted, &request.subscribe);
     request.subscribe.is_stable_order = consumer->stream.is_stable;
     request.subscribe.wants_marks = consumer->wants_marks;

@@ -21,8 +21,12 @@ enum read_form { READ_LINES, READ_EVENT_SOURCE, READ_DOCUMENT, READ_BACKWARDS };
 // One subscription, which may take several HTTP requests.
 struct gateway_read {
     enum read_form form;
-    bool has_started;    // the client has got SUBSCRIBED
-    bool has_end;        // the answer has had its last line
+    bool has_started;     // the client has got SUBSCRIBED
+    bool has_end;         // the answer has had its last line
+    bool depends_on_dots; // the two rules select different names, so each cursor must state one
+    bool has_dots;        // the rule is settled
+    enum dot_rule dots;
+    int64_t asked_ns;
     uint64_t page_limit; // 0: this request is the last one
     uint64_t page_events;
     uint64_t delivered;
@@ -67,6 +71,7 @@ struct http_gateway {
     unsigned status;
     struct buffer body; // a stream removes the lines that it has taken
     struct gateway_read read;
+    enum dot_rule started_dots; // outlasts `read`
 };
 
 static inline uint64_t gateway_below(struct http_gateway *gateway, uint64_t bound)

@@ -267,6 +267,11 @@ struct bytes http_gateway_receive(struct http_gateway *gateway, struct bytes byt
     return buffer_bytes(&gateway->replies);
 }
 
+enum dot_rule http_gateway_dots(const struct http_gateway *gateway, enum dot_rule asked)
+{
+    return gateway ? gateway->started_dots : asked;
+}
+
 int64_t http_gateway_waited_ns(const struct http_gateway *gateway, struct event_id id)
 {
     for (uint32_t i = 0; gateway && i < gateway->delayed_count; i++) {

@@ -5,10 +5,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "proto/model/removal/accounted.h"
 #include "proto/text/calendar.h"
 #include "proto/text/moment.h"
 #include "server/frontend/http/cursor.h"
+#include "tests/simulation/checks/check_dots.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/clients/http_exchange.h"
+#include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 
 void gateway_read_deinit(struct gateway_read *read)
@@ -117,12 +121,43 @@ static void ask_forwards(struct http_gateway *gateway)
     if (subscribe->heartbeat_ms > 0) {
         text_add(&gateway->target, "&heartbeat=%ums", subscribe->heartbeat_ms);
     }
-    // A client that accounts for removals must get them with its first event.
-    bool has_cursors = read->form == READ_LINES && (gateway->features & FEATURE_ACCOUNTED);
+    // A client that accounts for removals must get them with its first event, and so must one
+    // that waits for its rule.
+    bool has_cursors = read->form == READ_LINES && ((gateway->features & FEATURE_ACCOUNTED) ||
+                                                    (read->depends_on_dots && !read->has_dots));
     text_add(&gateway->target, "%s%s", has_cursors ? "&cursors" : "",
              subscribe->end == END_NEVER && read->page_limit == 0 ? "&follow" : "");
     text_add(&gateway->headers, "Accept: %s\r\n", TYPES[read->form]);
     gateway_ask(gateway, "GET");
+}
+
+static void begin_dots(struct gateway_read *read, const struct request_subscribe *subscribe)
+{
+    for (uint32_t i = 0; i < subscribe->entries_count; i++) {
+        struct filter_entry skipping = subscribe->entries[i];
+        struct filter_entry matching = skipping;
+        skipping.dots = DOTS_SKIPPED;
+        matching.dots = DOTS_MATCHED;
+        read->depends_on_dots |= names_matching(&skipping) != names_matching(&matching);
+        read->dots = skipping.is_exact ? read->dots : subscribe->entries[i].dots;
+    }
+    read->has_dots = subscribe->start == START_AT_CURSOR;
+}
+
+static void write_start_cursor(struct http_gateway *gateway)
+{
+    const struct request_subscribe *subscribe = &gateway->request.subscribe;
+    struct gateway_read *read = &gateway->read;
+    struct bytes encoded = subscribe->start_cursor;
+    struct buffer accounted = {0};
+    memory_must(version_vector_decode(&encoded, &read->passed));
+    memory_must(buffer_append(&accounted, subscribe->accounted));
+    if (read->depends_on_dots) {
+        memory_must(accounted_set_dots(&accounted, read->dots));
+    }
+    memory_must(
+        cursor_format(gateway->mark, &read->passed, buffer_bytes(&accounted), &read->cursor_text));
+    buffer_deinit(&accounted);
 }
 
 void gateway_read_ask(struct http_gateway *gateway)
@@ -130,11 +165,10 @@ void gateway_read_ask(struct http_gateway *gateway)
     const struct request_subscribe *subscribe = &gateway->request.subscribe;
     struct gateway_read *read = &gateway->read;
     assert(subscribe->end != END_CURSOR && subscribe->after.cursor.length == 0);
+    read->asked_ns = gateway->world->schedule.now.ns;
+    begin_dots(read, subscribe);
     if (subscribe->start == START_AT_CURSOR) {
-        struct bytes encoded = subscribe->start_cursor;
-        memory_must(version_vector_decode(&encoded, &read->passed));
-        memory_must(
-            cursor_format(gateway->mark, &read->passed, subscribe->accounted, &read->cursor_text));
+        write_start_cursor(gateway);
     } else {
         assert(subscribe->start == START_BEGINNING || subscribe->start == START_END ||
                subscribe->start == START_AT_ID);
@@ -161,6 +195,34 @@ static void check_cursor(struct http_gateway *gateway, struct bytes encoded)
     version_vector_deinit(&cursor);
 }
 
+// The first cursor of a new read tells its rule. All later ones must have the same.
+static void take_dots(struct http_gateway *gateway, struct bytes text)
+{
+    struct gateway_read *read = &gateway->read;
+    struct buffer cursor = {0};
+    struct buffer accounted = {0};
+    gateway_take_cursor(gateway, text, &cursor, &accounted);
+    enum cursor_dots stated = accounted_dots(buffer_bytes(&accounted));
+    enum dot_rule dots = cursor_dots_rule(stated, DOTS_SKIPPED);
+    if (stated == CURSOR_DOTS_OPEN || (read->has_dots && dots != read->dots)) {
+        gateway_complain(gateway, "has a cursor without the read's rule for dots");
+    } else if (!read->has_dots) {
+        dots_check_read(gateway->world->machines[network_other_host(gateway->endpoint, 0)],
+                        read->asked_ns, dots);
+    }
+    read->has_dots = true;
+    read->dots = dots;
+    buffer_deinit(&cursor);
+    buffer_deinit(&accounted);
+}
+
+static void note_cursor(struct http_gateway *gateway, struct bytes text)
+{
+    if (gateway->read.depends_on_dots && text.length > 0) {
+        take_dots(gateway, text);
+    }
+}
+
 // Sends a reply with the position in `text`.
 static void reply_at(struct http_gateway *gateway, struct reply reply, struct bytes text)
 {
@@ -168,7 +230,7 @@ static void reply_at(struct http_gateway *gateway, struct reply reply, struct by
     struct buffer accounted = {0};
     gateway_take_cursor(gateway, text, &cursor, &accounted);
     reply.cursor = buffer_bytes(&cursor);
-    reply.accounted = buffer_bytes(&accounted);
+    reply.accounted = accounted_without_dots(buffer_bytes(&accounted));
     check_cursor(gateway, reply.cursor);
     gateway_reply(gateway, reply);
     buffer_clear(&gateway->read.cursor_text);
@@ -185,6 +247,7 @@ static void start(struct http_gateway *gateway, struct bytes text)
         return;
     }
     gateway->read.has_started = true;
+    gateway->started_dots = gateway->read.dots;
     if (text.length > 0) {
         reply_at(gateway, (struct reply){.kind = REPLY_SUBSCRIBED}, text);
     } else {
@@ -271,6 +334,7 @@ static void take_line(struct http_gateway *gateway, const json_t *line)
 {
     struct bytes mark = member_text(line, "mark");
     struct bytes cursor = member_text(line, "cursor");
+    note_cursor(gateway, cursor);
     start(gateway, (struct bytes){0});
     if (bytes_are(mark, "gone")) {
         reply_gone(gateway, line);
@@ -341,6 +405,7 @@ static void take_message(struct http_gateway *gateway, struct bytes message)
         return; // it only says when to retry
     }
     json_t *data = text.length > 0 ? gateway_parse(gateway, text) : NULL;
+    note_cursor(gateway, cursor);
     start(gateway, cursor);
     if (bytes_are(type, "gone")) {
         reply_gone(gateway, data);
@@ -404,6 +469,7 @@ void gateway_read_take_lines(struct http_gateway *gateway)
 static void take_document(struct http_gateway *gateway, const json_t *document)
 {
     const json_t *events = json_object_get(document, "events");
+    note_cursor(gateway, member_text(document, "cursor"));
     start(gateway, (struct bytes){0});
     if (json_object_get(document, "gone")) {
         reply_gone(gateway, json_object_get(document, "gone"));
@@ -428,10 +494,13 @@ static void take_problem(struct http_gateway *gateway, const json_t *problem)
     struct reply reply = gateway_error_of(gateway, problem);
     struct buffer cursor = {0};
     struct buffer accounted = {0};
+    note_cursor(gateway, member_text(problem, "cursor"));
     if (json_object_get(problem, "cursor")) {
         gateway_take_cursor(gateway, member_text(problem, "cursor"), &cursor, &accounted);
     }
-    reply.cursor = accounted.length == 0 ? buffer_bytes(&cursor) : (struct bytes){0};
+    reply.cursor = accounted_without_dots(buffer_bytes(&accounted)).length == 0
+                       ? buffer_bytes(&cursor)
+                       : (struct bytes){0};
     gateway_reply(gateway, reply);
     buffer_deinit(&cursor);
     buffer_deinit(&accounted);

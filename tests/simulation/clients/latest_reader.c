@@ -9,6 +9,7 @@
 #include "server/session/service_state.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/question.h"
+#include "tests/simulation/clients/http_gateway.h"
 #include "tests/simulation/clients/plain_client.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -193,6 +194,9 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     bool is_mark = reply->kind == DELIVERY_MARK;
     if (!is_judged(reader)) {
         plain_client_close(client);
+    } else if (reply->kind == REPLY_SUBSCRIBED && client->http) {
+        wanted_set_dots(&reader->wanted, http_gateway_dots(client->http, reader->wanted.dots));
+        find_values(reader, &reader->floor, false, reader->known);
     } else if (reply->kind == DELIVERY_SLICES) {
         struct events events;
         struct received_event event;

@@ -586,7 +586,7 @@ static void on_reply(struct plain_client *plain, const struct reply *reply)
     }
     struct scan *scan = operation_at(client, index)->scan;
     if (scan && reply->kind != REPLY_BARRIER && reply->kind != REPLY_ERROR &&
-        !scan_take(scan, world, reply)) {
+        !scan_take(scan, plain, reply)) {
         return;
     }
     client->waits_since = world->schedule.now;

@@ -1,5 +1,6 @@
 // One request is under way at a time. The answers are not judged, except that the bytes must be
-// gone after an erasure; removal_causes.c judges the removals that the requests cause.
+// gone after an erasure, and all events after the removal of a tree. removal_causes.c judges the
+// removals that the requests cause.
 #include "tests/simulation/clients/remover.h"
 
 #include <stdio.h>
@@ -15,9 +16,14 @@
 
 enum { RANDOM_SALT = 0x4e307e, REQUEST_ID = 2, PATIENCE_MS = 4000 };
 
-// No two of these match the same names.
-static const char *const GLOBS[] = {"/metrics/**", "/orders/*/[12]", "/users/[123]", "/a/**",
-                                    "/orders/**",  "/users/*",       "**",           "/log"};
+static const char *const GLOBS[] = {"/metrics/**", "/orders/*/[12]", "/users/?",
+                                    "/a/**",       "/orders/**",     "/users/*",
+                                    "**",          "/log",           "/.links/*"};
+enum { GLOBS_COUNT = sizeof GLOBS / sizeof *GLOBS };
+
+// Also a root that is a namespace, and one that ends inside a component.
+static const char *const TREES[] = {"/orders",  "/orders/eu", "/orders/.us", "/users",
+                                    "/metrics", "/a/b",       "/log",        "/orders/e"};
 
 struct remover {
     struct plain_client client;
@@ -28,6 +34,7 @@ struct remover {
     struct buffer done_by; // likewise
     uint32_t steps_first;  // their place in the removal book
     uint32_t steps_count;
+    const char *glob; // of the last policy, or NULL
     int64_t sent_ns;
     struct version_vector held; // by the machine when the request was sent
 };
@@ -80,6 +87,9 @@ static struct request choose_remove(struct remover *remover, const struct machin
     } else if (kind == 5) {
         request.remove.before_time_ms =
             world->wall_ms + (uint64_t)(world->schedule.now.ns / 1000000) - below(remover, 3000);
+    } else if (kind == 6) {
+        request.remove.name = bytes_of_text(TREES[below(remover, sizeof TREES / sizeof *TREES)]);
+        request.remove.is_tree = true;
     }
     return request;
 }
@@ -128,7 +138,11 @@ static struct request choose_retention(struct remover *remover)
     struct request request = {.kind = REQUEST_RETENTION};
     struct policy *policy = &request.retention.policy;
     uint64_t kind = below(remover, 8);
-    policy->glob = bytes_of_text(GLOBS[below(remover, sizeof GLOBS / sizeof *GLOBS)]);
+    // A pattern that is deleted and set again may change its rule for dots.
+    if (!remover->glob || below(remover, 2)) {
+        remover->glob = GLOBS[below(remover, GLOBS_COUNT)];
+    }
+    policy->glob = bytes_of_text(remover->glob);
     policy->age_ms = kind <= 2 ? 300 + below(remover, 4000) : 0;
     policy->events = kind == 2 || kind == 3 ? 1 + below(remover, 100) : 0;
     policy->bytes = kind == 4 ? 1 + below(remover, 5000) : 0;
@@ -141,7 +155,6 @@ static struct request choose_retention(struct remover *remover)
 // Mostly returns a pattern for which the subscription's position counts, if there is one.
 static const char *choose_glob_of(struct remover *remover, const struct ledger *ledger)
 {
-    enum { GLOBS_COUNT = sizeof GLOBS / sizeof *GLOBS };
     for (unsigned i = 0; i < GLOBS_COUNT; i++) {
         for (uint32_t k = 0; k < ledger->definition.entries_count; k++) {
             if (bytes_equal(ledger->definition.entries[k].text, bytes_of_text(GLOBS[i])) &&
@@ -166,8 +179,9 @@ static struct request choose_done_by(struct remover *remover)
                                            bytes_of_text(world->ledgers[i]->name), &reason));
         }
     }
+    remover->glob = choose_glob_of(remover, first);
     request.retention.policy = (struct policy){
-        .glob = bytes_of_text(choose_glob_of(remover, first)),
+        .glob = bytes_of_text(remover->glob),
         .done_by = buffer_bytes(&remover->done_by),
         .keep_ms = below(remover, 3) == 0 ? 300 + below(remover, 4000) : 0,
         .age_ms = below(remover, 8) == 0 ? 2000 + below(remover, 4000) : 0,
@@ -209,14 +223,18 @@ void remover_send(struct remover *remover, unsigned machine, const struct reques
     plain_client_send(&remover->client, &remover->request);
 }
 
-static void check_answered_erasure(struct remover *remover, struct event_id removal)
+static void check_answered_removal(struct remover *remover, struct event_id removal)
 {
     struct world *world = remover->client.world;
     struct machine *machine = world->machines[remover->client.machine];
     if (machine->life != remover->client.life || !machine->is_up) {
         return;
     }
-    for (uint32_t i = world->removals.removals_count; i > 0; i--) {
+    const struct request_remove *request = &remover->request.remove;
+    if (request->is_tree) {
+        check_tree_removed(machine, request, &remover->held);
+    }
+    for (uint32_t i = world->removals.removals_count; request->is_now && i > 0; i--) {
         const struct known_removal *known = &world->removals.removals[i - 1];
         if (known->at_ns >= remover->sent_ns && event_id_compare(known->id, removal) == 0) {
             assert(known->removal.is_erasure);
@@ -247,13 +265,13 @@ static void on_reply(struct plain_client *client, const struct reply *reply)
     }
     if (reply->kind == REPLY_REMOVED && remove_is_unbounded(&remover->request.remove)) {
         timers_check_erased(&client->world->timers, &remover->held,
-                            1U << history_name_of(remover->request.remove.name));
+                            remove_names(&remover->request.remove));
     }
     if (code == WIRE_DISK_FULL && remover->request.kind != REQUEST_NUMBERED) {
         world_violation(client->world, "freed", "m%u refuses to remove events from its full disk",
                         client->machine);
-    } else if (reply->kind == REPLY_REMOVED && remover->request.remove.is_now) {
-        check_answered_erasure(remover, reply->removed.id);
+    } else if (reply->kind == REPLY_REMOVED) {
+        check_answered_removal(remover, reply->removed.id);
     }
     plain_client_close(client);
 }

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/checks/wanted.h"
 #include "tests/simulation/clients/plain_client.h"
 #include "tests/simulation/clients/remover.h"
@@ -23,7 +24,7 @@ enum {
     RECENT = 20,
 };
 
-static const char *const PATTERNS[] = {"**", "/orders/**", "/*/t", "/users/t", "/orders/eu/t"};
+static const char *const PATTERNS[] = {"**", "/orders/**", "/*/*t", "/users/t", "/orders/eu/t"};
 
 struct call {
     struct plain_client client;
@@ -288,6 +289,9 @@ static void begin_list(struct timer_client *client, unsigned machine, const char
         .entries_count = 1,
         .rows_max = chance(client, 50) ? 1 + below(client, 8) : 0,
     };
+    if (!call->list.entries[0].is_exact && chance(client, 50)) {
+        call->list.entries[0].dots = DOTS_MATCHED;
+    }
     buffer_clear(&call->rows);
     version_vector_clear(&call->held);
     machine_raise_to_held(client->world->machines[machine], &call->held);

@@ -24,15 +24,15 @@ enum {
     CURSOR_LENGTH = 600,
 };
 
-// Wildcards skip a part that begins with a dot, and a name is no pattern.
+// A name is not a pattern.
 static const char *const NAMES[SPACES] = {"/m/a", "/m/ab", "/n/c", "/m/x",
-                                          "/n/y", "/m/.d", "/n/*", "/m"};
+                                          "/n/y", "/m/d",  "/n/*", "/m"};
 
 static const struct selection {
     const char *glob;
     unsigned names; // a bit for each
 } SELECTIONS[] = {{"/m/a", 1},  {"/m/ab", 2}, {"/n/c", 4},   {"/m/x", 8},
-                  {"/n/y", 16}, {"/m/*", 11}, {"/n/**", 84}, {"**", 255}};
+                  {"/n/y", 16}, {"/m/*", 43}, {"/n/**", 84}, {"**", 255}};
 
 // An event. Its data is its index.
 struct record {

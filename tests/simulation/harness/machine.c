@@ -19,6 +19,7 @@
 #include "tests/simulation/checks/access_book.h"
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/checks/check_causes.h"
+#include "tests/simulation/checks/check_dots.h"
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/checks/ledger.h"
 #include "tests/simulation/clients/redis_clients.h"
@@ -243,6 +244,7 @@ static void on_loop(struct happening *happening)
         check_rescue_watch_links(machine);
     }
     ledgers_observe_turn(machine);
+    dots_observe_turn(machine);
     causes_observe_turn(machine);
     ticks_observe_turn(machine);
     health_observe(machine);

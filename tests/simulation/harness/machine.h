@@ -83,10 +83,15 @@ struct machine {
     struct instant frozen_until;
     struct instant index_rests_until; // nothing is indexed before
     int64_t wall_offset_ms;
-    int64_t commit_ns;      // how long a commit takes, about
-    int64_t replaced_ns;    // when its disks were last wiped or put back to a copy; 0: never
-    bool crashes_again;     // soon after the next start
-    bool is_poisoned;       // its clock is wild
+    int64_t commit_ns;   // how long a commit takes, about
+    int64_t replaced_ns; // when its disks were last wiped or put back to a copy; 0: never
+    bool crashes_again;  // soon after the next start
+    bool is_poisoned;    // its clock is wild
+    struct {
+        bool had_format;    // FORMAT_DOTS, after the last turn
+        int64_t skipped_ns; // the last turn in which a new pattern could get DOTS_SKIPPED
+        int64_t matched_ns; // and DOTS_MATCHED
+    } dots;
     bool dies_at_save;      // with the next identity that is to be written
     bool dies_after_answer; // to a member, when it has something to write
     bool is_leaving;        // its disk is emptied when it has left

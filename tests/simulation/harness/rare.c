@@ -66,6 +66,7 @@ static const char *const NAMES[RARE_COUNT] = {
     [RARE_LISTS_SUMMARISED] = "a summary replaces lists of expired namespaces",
     [RARE_NAME_EMPTIED] = "the index marks an emptied namespace",
     [RARE_ERASED_NOW] = "an erasure is awaited and checked",
+    [RARE_TREE_REMOVED] = "a tree is removed",
     [RARE_TTL_ENDED] = "a time to live ends",
     [RARE_FINISHED_REMOVED] = "a policy removes a finished job",
     [RARE_TRIMMED] = "the leader trims or deletes an event",
