@@ -62,7 +62,7 @@ void dots_check_definition(const struct ledger *ledger, const struct machine *wr
 
 // --- Policies ------------------------------------------------------------------------------------
 
-// A policy keeps its rule until it is deleted. Only `**` may choose again, which spares /.links.
+// A policy keeps its names until it is deleted. Only `**` may choose again, which spares /.links.
 static bool has_allowed_rule(const struct machine *writer, const struct known_policy *known,
                              bool is_stored_again)
 {
@@ -80,7 +80,7 @@ static bool has_allowed_rule(const struct machine *writer, const struct known_po
         }
         if (earlier->is_deletion) {
             may_follow_deletion = true;
-        } else if (earlier->policy.dots == known->policy.dots) {
+        } else if (earlier->names == known->names) {
             return true;
         }
     }
