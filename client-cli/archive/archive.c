@@ -146,7 +146,7 @@ static int take_object(struct archive *archive, const char *key, int outcome, st
     return 0;
 }
 
-static int read_key(struct archive *archive, const char *key)
+int archive_read_key(struct archive *archive, const char *key)
 {
     struct reason reason = {0};
     int outcome = bucket_get(archive->bucket, key, &archive->object, &reason);
@@ -176,7 +176,8 @@ int archive_read_last(struct archive *archive)
     if (outcome == 0) {
         char start[ARCHIVE_KEY_SIZE];
         archive_name_format((struct archive_name){0}, start);
-        outcome = read_key(archive, files.count > 0 ? files.entries[files.count - 1].key : start);
+        outcome =
+            archive_read_key(archive, files.count > 0 ? files.entries[files.count - 1].key : start);
     }
     if (outcome == 0) {
         bucket_set_model(archive->bucket, archive->key);
@@ -201,7 +202,7 @@ int archive_read_existing(struct archive *archive)
                         bucket_location(archive->bucket));
 }
 
-static void seek_after(struct archive *archive, const char *key)
+void archive_seek_after(struct archive *archive, const char *key)
 {
     bucket_fetch_cancel(archive->bucket);
     archive->taken = archive->page.count;
@@ -214,7 +215,7 @@ void archive_seek_day(struct archive *archive, uint32_t day)
     char key[ARCHIVE_KEY_SIZE];
     archive_name_format((struct archive_name){.day = day, .number = 1}, key);
     key[strcspn(key, "/")] = '\0';
-    seek_after(archive, key);
+    archive_seek_after(archive, key);
 }
 
 void archive_seek_file(struct archive *archive, struct archive_name name)
@@ -223,7 +224,7 @@ void archive_seek_file(struct archive *archive, struct archive_name name)
     char key[ARCHIVE_KEY_SIZE];
     archive_name_format(name, key);
     key[strcspn(key, ".")] = '\0';
-    seek_after(archive, key);
+    archive_seek_after(archive, key);
 }
 
 struct search {
@@ -357,7 +358,7 @@ static int read_listed(struct archive *archive)
 {
     const char *key = archive->page.entries[archive->taken].key;
     if (archive->expected[0] && strcmp(archive->expected, key) < 0) {
-        int outcome = read_key(archive, archive->expected);
+        int outcome = archive_read_key(archive, archive->expected);
         if (outcome != ARCHIVE_END) {
             return outcome;
         }
@@ -423,12 +424,12 @@ static int confirm_gap(struct archive *archive, struct archive_name before)
 {
     char key[ARCHIVE_KEY_SIZE];
     archive_name_format(before, key);
-    int outcome = read_key(archive, key);
+    int outcome = archive_read_key(archive, key);
     if (outcome != 0) {
         return outcome; // if it has expired meanwhile, the archive begins after the gap
     }
     archive_name_format((struct archive_name){archive->file.next_day, before.number + 1}, key);
-    outcome = read_key(archive, key);
+    outcome = archive_read_key(archive, key);
     return outcome < 0 ? outcome : outcome == 0 ? ARCHIVE_END : 0;
 }
 

@@ -53,6 +53,12 @@ int archive_read_last(struct archive *archive) MUST_CHECK;
 // The same for a reader, to whom a missing archive is an error.
 int archive_read_existing(struct archive *archive) MUST_CHECK;
 
+// Reads the file with this key. ARCHIVE_END: it does not exist.
+int archive_read_key(struct archive *archive, const char *key) MUST_CHECK;
+
+// Makes archive_read_next begin with the first file whose key sorts after this text.
+void archive_seek_after(struct archive *archive, const char *key);
+
 // Makes archive_read_next begin with the first file of this day or a later one.
 void archive_seek_day(struct archive *archive, uint32_t day);
 

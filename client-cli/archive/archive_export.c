@@ -3,12 +3,14 @@
 // taken drops its lines, and begins again after the last file. The bookmark only ever moves to the
 // cursor of a file that the store has.
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "client-cli/archive/archive_export_state.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/erasure_marks.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/position_check.h"
@@ -54,6 +56,7 @@ int exporter_begin_file(struct exporter *exporter, struct archive_name name, str
     exporter->name = name;
     exporter->compressed = 0;
     exporter->events = 0;
+    exporter->has_erased = false;
     begin_period(exporter);
     buffer_clear(&exporter->lines);
     return 0;
@@ -90,7 +93,9 @@ static int compress_lines(struct exporter *exporter)
 
 int exporter_put_file(struct exporter *exporter, const char *cursor, uint32_t next_day)
 {
-    if (archive_file_append_end(&exporter->lines, next_day, cursor) != 0 ||
+    if (erasures_mark_append(&exporter->lines, exporter->erasures.cursor, exporter->erased_file,
+                             false) != 0 ||
+        archive_file_append_end(&exporter->lines, next_day, cursor) != 0 ||
         compress_lines(exporter) != 0 || gzip_writer_finish(&exporter->gzip) != 0) {
         return check_memory(exporter, ERR_MEMORY);
     }
@@ -107,6 +112,9 @@ int exporter_put_file(struct exporter *exporter, const char *cursor, uint32_t ne
         progress_clear(&exporter->archive.progress);
         cli_say_verbose(exporter->cli, "%s/%s has %" PRIu64 " event%s", location_of(exporter), key,
                         exporter->events, exporter->events == 1 ? "" : "s");
+    }
+    if (exporter->has_erased) {
+        memcpy(exporter->erased_file, key, sizeof key);
     }
     exporter->exported += exporter->events;
     const struct archive_name next = {next_day, exporter->name.number + 1};
@@ -320,6 +328,11 @@ static int append_event(struct exporter *exporter, const struct weir_event *even
     return outcome;
 }
 
+static bool is_full(const struct exporter *exporter)
+{
+    return exporter->compressed + exporter->lines.length >= FILE_TEXT_BYTES;
+}
+
 static int on_event(struct exporter *exporter, const struct weir_event *event)
 {
     if (is_left_out(exporter, event->name)) {
@@ -336,8 +349,7 @@ static int on_event(struct exporter *exporter, const struct weir_event *event)
         return archive_fail(&exporter->archive, err, "event %s: %s", id, err_text(err));
     }
     exporter->events++;
-    bool is_full = exporter->compressed + exporter->lines.length >= FILE_TEXT_BYTES;
-    return is_full ? commit_file(exporter, NULL, exporter->name.day) : 0;
+    return is_full(exporter) ? commit_file(exporter, NULL, exporter->name.day) : 0;
 }
 
 // Events that a faster rival has archived may be removed before we read them. That is not a loss.
@@ -439,6 +451,11 @@ static int on_subscribed(struct exporter *exporter, const char *reads)
             return NODE_CHANGED;
         }
     }
+    if (exporter->name.number > 0) {
+        progress_clear(&exporter->archive.progress);
+        erasure_reader_warn_if_denied(&exporter->erasures);
+    }
+    exporter->erasures.is_denied = false; // a follower asks each new node
     return exporter_check_rights(exporter, reads);
 }
 
@@ -463,10 +480,35 @@ void exporter_on_disconnected(struct exporter *exporter, const struct weir_conne
     losses_say(&exporter->losses, exporter->cli, connection);
 }
 
+static int on_removals(struct exporter *exporter, const struct weir_notice *notice)
+{
+    struct erasure_reader *reader = &exporter->erasures;
+    struct reason reason = {0};
+    size_t length = exporter->lines.length;
+    int err = erasure_reader_take(reader, exporter->weir, notice, &exporter->lines, &reason);
+    if (err != 0) {
+        progress_clear(&exporter->archive.progress);
+        gone_say_error(reason.text);
+        return err;
+    }
+    exporter->has_erased |= exporter->lines.length > length;
+    if (exporter->subscription != 0) {
+        return is_full(exporter) ? commit_file(exporter, NULL, exporter->name.day) : 0;
+    }
+    if (notice->kind == WEIR_NOTICE_MARK && notice->mark->kind == WEIR_MARK_CAUGHT_UP) {
+        return NODE_CHANGED; // with a stop, this mark only comes from a node that holds less
+    }
+    return is_full(exporter) ? exporter_put_file(exporter, exporter->cursor, exporter->name.day)
+                             : 0;
+}
+
 static int on_notice(struct exporter *exporter, const struct weir_notice *notice)
 {
     if (notice->kind == WEIR_NOTICE_DISCONNECTED) {
         exporter_on_disconnected(exporter, notice->connection);
+    }
+    if (notice->subscription != 0 && notice->subscription == exporter->erasures.subscription) {
+        return on_removals(exporter, notice);
     }
     if (notice->subscription != exporter->subscription) {
         return 0; // also of a subscription that we left when we were overtaken
@@ -483,7 +525,7 @@ static int on_notice(struct exporter *exporter, const struct weir_notice *notice
     return notice->kind == WEIR_NOTICE_SUBSCRIBED ? on_subscribed(exporter, notice->reads) : 0;
 }
 
-int exporter_follow_node(struct exporter *exporter)
+static int subscribe_to_events(struct exporter *exporter)
 {
     const struct patterns *patterns = exporter->options->patterns;
     bool is_fresh = exporter->name.number == 0; // earlier removals do not concern a new archive
@@ -495,12 +537,37 @@ int exporter_follow_node(struct exporter *exporter)
         .start_cursor = is_fresh ? NULL : exporter->cursor,
         .stop = exporter->options->follows ? WEIR_STOP_NEVER : WEIR_STOP_NOW,
     };
+    return weir_subscribe(exporter->weir, &options, &exporter->subscription);
+}
+
+// The events follow the removals that the node has. A follower then reads both, but no removals
+// before `_start` is put, because readers do not look at that file.
+static int subscribe_if_due(struct exporter *exporter)
+{
+    struct erasure_reader *reader = &exporter->erasures;
+    if (reader->subscription != 0) {
+        return 0;
+    }
+    int err = 0;
+    if (exporter->subscription == 0) {
+        err = subscribe_to_events(exporter);
+    } else if (exporter->options->follows && exporter->name.number > 0 && !reader->is_denied) {
+        err = erasure_reader_subscribe(reader, exporter->weir, ERASURES_FOLLOW);
+    }
+    return err == 0 ? 0 : fail_with_client(exporter, err);
+}
+
+int exporter_follow_node(struct exporter *exporter)
+{
+    assert(exporter->subscription == 0);
     exporter->has_caught_up = false;
-    int outcome = weir_subscribe(exporter->weir, &options, &exporter->subscription);
+    int outcome =
+        erasure_reader_subscribe(&exporter->erasures, exporter->weir,
+                                 exporter->name.number == 0 ? ERASURES_SKIP : ERASURES_CATCH_UP);
     if (outcome != 0) {
         return fail_with_client(exporter, outcome);
     }
-    while (outcome == 0) {
+    while (outcome == 0 && (outcome = subscribe_if_due(exporter)) == 0) {
         const struct weir_notice *notice;
         outcome = weir_next(exporter->weir, &notice);
         if (outcome == WEIR_NOTHING) {

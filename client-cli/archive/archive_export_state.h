@@ -4,6 +4,7 @@
 #include "client-cli/archive/archive.h"
 #include "client-cli/archive/archive_export.h"
 #include "client-cli/archive/gzip.h"
+#include "client-cli/common/erasure_reader.h"
 #include "client-cli/common/losses.h"
 #include "client-cli/follow/bookmark.h"
 #include "client-cli/follow/reporter.h"
@@ -36,6 +37,8 @@ struct exporter {
     bool has_caught_up;
     struct losses losses;
     uint64_t gone_said;
+    struct erasure_reader erasures;
+    char erased_file[ARCHIVE_KEY_SIZE]; // the newest that has an `erased` mark; "": none
 
     // The file that is being filled.
     struct archive_name name;
@@ -46,6 +49,7 @@ struct exporter {
     struct gzip_writer gzip;
     uint64_t compressed; // bytes of text in `gzip`; 0: that has not begun
     uint64_t events;
+    bool has_erased; // it has such a mark
     struct event_text event_text;
     struct instant due;
 };

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "client-cli/archive/archive_erasures.h"
 #include "client-cli/archive/archive_export_state.h"
 #include "client-cli/archive/archive_stop.h"
 #include "client-cli/archive/archive_takeover.h"
@@ -54,6 +55,17 @@ static int begin_archive(struct exporter *exporter)
                                (struct bytes){0});
 }
 
+// After a file without the mark, all erasures are recorded again, so the chain may end there.
+static int continue_erasures(struct exporter *exporter)
+{
+    const struct archive *archive = &exporter->archive;
+    struct erasures_mark mark = {0};
+    (void)erasures_mark_find(archive->file.body, &mark);
+    snprintf(exporter->erased_file, sizeof exporter->erased_file, "%.*s", ARCHIVE_KEY_SIZE - 1,
+             archive_file_has_erased(&archive->file) ? archive->key : mark.earlier_file);
+    return check_memory(exporter, erasure_reader_seek(&exporter->erasures, mark.cursor));
+}
+
 static int continue_last(struct exporter *exporter)
 {
     struct archive *archive = &exporter->archive;
@@ -78,6 +90,9 @@ static int continue_last(struct exporter *exporter)
         return check_memory(exporter, ERR_MEMORY);
     }
     int err = exporter_match_reads(exporter, file->reads);
+    if (err == 0) {
+        err = continue_erasures(exporter);
+    }
     if (err != 0) {
         return err;
     }
@@ -259,11 +274,13 @@ static int await_position(struct exporter *exporter)
 // Drops the file that is being filled.
 static int return_to_last_file(struct exporter *exporter)
 {
-    if (exporter->subscription != 0 &&
-        weir_unsubscribe(exporter->weir, exporter->subscription) != 0) {
-        return check_memory(exporter, ERR_MEMORY);
+    uint64_t *subscriptions[] = {&exporter->subscription, &exporter->erasures.subscription};
+    for (size_t i = 0; i < sizeof subscriptions / sizeof *subscriptions; i++) {
+        if (*subscriptions[i] != 0 && weir_unsubscribe(exporter->weir, *subscriptions[i]) != 0) {
+            return check_memory(exporter, ERR_MEMORY);
+        }
+        *subscriptions[i] = 0;
     }
-    exporter->subscription = 0;
     gzip_writer_deinit(&exporter->gzip);
     return find_place(exporter);
 }
@@ -436,7 +453,12 @@ static int reach_owner(struct exporter *exporter, struct freshness *freshness)
 static int open_archive(struct exporter *exporter, const struct bucket_options *bucket)
 {
     const struct archive_export_options *options = exporter->options;
+    struct reason reason = {0};
     int err = archive_open(&exporter->archive, exporter->cli, options->location, bucket);
+    if (err == 0 && (err = erasure_reader_init(&exporter->erasures, options->patterns,
+                                               options->skips_links, &reason)) != 0) {
+        return archive_fail_with(&exporter->archive, err, &reason);
+    }
     for (size_t i = 0; err == 0 && i < options->patterns->count; i++) {
         err = check_memory(exporter, export_mark_append(&exporter->patterns, EXPORT_MARK_PATTERN,
                                                         options->patterns->texts[i]));
@@ -494,6 +516,7 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
     weir_free(exporter.weir);
     archive_close(&exporter.archive);
     reporter_close(exporter.reporter, ending_of(&exporter, status));
+    erasure_reader_deinit(&exporter.erasures);
     gzip_writer_deinit(&exporter.gzip);
     buffer_deinit(&exporter.patterns);
     buffer_deinit(&exporter.reads);

@@ -167,6 +167,19 @@ static int replace_marks(const struct takeover *takeover, struct exporter *expor
     return 0;
 }
 
+// The restored cluster may give the ids beyond the seals to other removals. ERR_MEMORY.
+static int cut_erasures(struct erasure_reader *reader, const char *seals)
+{
+    struct buffer cut = {0};
+    bool was_covered;
+    bool is_cut =
+        reader->cursor && resume_cursor_cut(bytes_of_text(reader->cursor), bytes_of_text(seals),
+                                            &cut, &was_covered) == 0;
+    int err = erasure_reader_seek(reader, is_cut ? (const char *)cut.data : "");
+    buffer_deinit(&cut);
+    return err;
+}
+
 static int put_takeover(const struct takeover *takeover, struct exporter *exporter,
                         const struct version_vector *seals)
 {
@@ -176,6 +189,9 @@ static int put_takeover(const struct takeover *takeover, struct exporter *export
                                 bytes_of_text(takeover->ancestry.seals), &cursor, &was_covered);
     if (err == 0) {
         err = replace_marks(takeover, exporter, seals);
+    }
+    if (err == 0) {
+        err = cut_erasures(&exporter->erasures, takeover->ancestry.seals);
     }
     int outcome = err != 0
                       ? check_memory(exporter, err)

@@ -5,12 +5,16 @@
 // Without patterns, the token's rights choose the namespaces. They may follow the first line:
 // {"mark":"reads","pattern":"/a/**"} for each right, or {"mark":"reads","type":"all"}.
 // A restored cluster then names that of its backup: {"mark":"restored","cluster":"UUID"}.
+// The marks of erasures are in erasure_marks.h.
 #pragma once
 
 #include "proto/base/bytes.h"
 #include "proto/base/err.h"
+#include "proto/base/limits.h"
 
 enum { EXPORT_CLUSTER_SIZE = 37 };
+
+#define EXPORT_LINE_BYTES_MAX (6 * EVENT_DATA_BYTES_CEILING + MIB) // six bytes for one: \u0000
 
 enum export_mark_kind {
     EXPORT_MARK_NONE, // any other line

@@ -106,6 +106,22 @@ void line_source_take(struct line_source *source)
     source->number++;
 }
 
+int line_source_put_back(struct line_source *source, struct bytes lines)
+{
+    struct buffer joined = {0};
+    struct bytes rest =
+        bytes_of(source->buffer.data + source->start, source->buffer.length - source->start);
+    if (buffer_append(&joined, lines) != 0 || buffer_append(&joined, rest) != 0) {
+        buffer_deinit(&joined);
+        return ERR_MEMORY;
+    }
+    buffer_deinit(&source->buffer);
+    source->buffer = joined;
+    source->start = source->searched = 0;
+    source->number = 0;
+    return 0;
+}
+
 void line_source_skip(struct line_source *source)
 {
     source->is_skipping = true;

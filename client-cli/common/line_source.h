@@ -39,6 +39,10 @@ enum {
 int line_source_peek(struct line_source *source, struct bytes *line_out) MUST_CHECK;
 void line_source_take(struct line_source *source);
 
+// Makes all the lines that were taken the next ones again. Each must end with a newline.
+// ERR_MEMORY.
+int line_source_put_back(struct line_source *source, struct bytes lines) MUST_CHECK;
+
 // Passes over the next line, which is too long.
 void line_source_skip(struct line_source *source);
 

@@ -288,10 +288,12 @@ static int open_and_print(struct replay *replay, const struct archive_replay_opt
 int archive_replay_run(const struct cli *cli, const struct archive_replay_options *options,
                        const struct consumer_options *consumer)
 {
-    struct replay replay = {.cli = cli, .options = *consumer};
+    struct replay replay = {
+        .cli = cli, .options = *consumer, .includes_erased = options->includes_erased};
     output_init(&replay.output, cli->signal);
     int status = open_and_print(&replay, options);
     archive_close(&replay.archive);
+    erased_set_deinit(&replay.erased);
     globs_deinit(&replay.archived);
     globs_deinit(&replay.wanted);
     archive_parts_deinit(&replay.parts);

@@ -7,6 +7,7 @@
 struct archive_replay_options {
     const char *location; // NULL: the option was not given
     struct bucket_options bucket;
+    bool includes_erased;
     bool is_alone; // the cluster is not asked
 };
 

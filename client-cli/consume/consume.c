@@ -271,9 +271,11 @@ static void check_archive(const struct options *options, struct option_parser *p
 {
     const struct archive_replay_options *archive = &options->archive;
     if (!archive->location) {
-        if (archive->is_alone || archive->bucket.credentials_command) {
+        if (archive->is_alone || archive->includes_erased || archive->bucket.credentials_command) {
             option_refuse(parser, "%s needs --archive LOCATION",
-                          archive->is_alone ? "--archive-only" : "--credentials-command");
+                          archive->is_alone          ? "--archive-only"
+                          : archive->includes_erased ? "--with-removed"
+                                                     : "--credentials-command");
         }
         return;
     }
@@ -518,6 +520,9 @@ static const struct option_row rows[] = {
     {"archive-only", 0, NULL, &archive_group,
      "With --archive: stop after its last file, and do not connect to a node",
      AS_FLAG(struct options, archive.is_alone)},
+    {"with-removed", 0, NULL, &archive_group,
+     "With --archive: also print the events that `weir rm' has erased since they were archived",
+     AS_FLAG(struct options, archive.includes_erased)},
     {0},
 };
 

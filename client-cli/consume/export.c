@@ -15,6 +15,8 @@
 #include "client-cli/archive/archive.h"
 #include "client-cli/archive/archive_export.h"
 #include "client-cli/common/command.h"
+#include "client-cli/common/erasure_marks.h"
+#include "client-cli/common/erasure_reader.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/link_name.h"
@@ -45,6 +47,10 @@ struct place {
     size_t kept;                // bytes of the file that earlier runs have written
     struct freshness freshness; // of the node that is read
     struct waiting_timers timers;
+    const struct cli *cli;
+    bool is_file;
+    struct erasure_reader erasures;
+    struct weir *weir; // from the start until the erasures are recorded; otherwise NULL
 };
 
 static const struct option_group archive_group = {"Archives"};
@@ -149,6 +155,7 @@ static const struct syntax export_syntax = {
     .notes =
         "Each event is a line of JSON with its id, time, parent and attributes. If FILE exists, "
         "the export continues where the last one ended or was interrupted, with the same -n. "
+        "It also records what `weir rm' has erased, which `weir import' then skips. "
         "Without -n, it has what the token may read, and continues only with the same rights. The "
         "positions of links in " LINK_FOLDER
         " are left out, unless a pattern begins with that folder. Waiting timers are only counted. "
@@ -167,6 +174,32 @@ static int say_errno(const char *what, const char *path)
 {
     cli_say("cannot %s %s: %s", what, path, strerror(errno));
     return STATUS_FAILURE;
+}
+
+// The saved output of `weir export -' promises that no erasure follows. Linux appends each write to
+// a file with O_APPEND, so that flag is lifted for a moment.
+static bool revoke_promise(off_t at)
+{
+    const size_t length = strlen(ERASURES_PROMISE_REVOKED);
+    int flags = fcntl(STDOUT_FILENO, F_GETFL);
+    return flags >= 0 && fcntl(STDOUT_FILENO, F_SETFL, flags & ~O_APPEND) == 0 &&
+           pwrite(STDOUT_FILENO, ERASURES_PROMISE_REVOKED, length, at) == (ssize_t)length &&
+           fcntl(STDOUT_FILENO, F_SETFL, flags) == 0;
+}
+
+// A file without the mark has recorded no erasure yet.
+static int find_erasures(const char *path, struct bytes text, struct place *place)
+{
+    struct erasures_mark mark = {0};
+    struct bytes line = erasures_mark_find(text, &mark);
+    if (mark.is_promise) {
+        const uint8_t *promise =
+            memmem(line.data, line.length, ERASURES_PROMISE, strlen(ERASURES_PROMISE));
+        if (!revoke_promise(promise - text.data)) {
+            return say_errno("write", path);
+        }
+    }
+    return erasure_reader_seek(&place->erasures, mark.cursor) == 0 ? 0 : cli_fail(ERR_MEMORY, NULL);
 }
 
 // Reads what is there, and drops what the next run brings again.
@@ -199,7 +232,10 @@ static int find_place(const char *path, struct bytes text, struct place *place)
     }
     kept = kept > 0 ? kept : length + 1 + patterns.length;
     place->kept = kept;
-    return ftruncate(STDOUT_FILENO, (off_t)kept) == 0 ? 0 : say_errno("write", path);
+    if (ftruncate(STDOUT_FILENO, (off_t)kept) < 0) {
+        return say_errno("write", path);
+    }
+    return find_erasures(path, bytes_of(text.data, kept), place);
 }
 
 // Makes the file standard output, where events go.
@@ -283,6 +319,33 @@ static int check_position(const struct cli *cli, struct weir *weir, const char *
     return 0;
 }
 
+// Writes the `erased` marks. Returns the exit status.
+static int read_erasures(struct place *place, enum erasure_reading reading)
+{
+    struct erasure_reader *reader = &place->erasures;
+    struct output output;
+    output_init(&output, place->cli->signal);
+    int err = erasure_reader_subscribe(reader, place->weir, reading);
+    int status = err == 0 ? 0 : cli_failed(place->weir, err);
+    while (status == 0 && reader->subscription != 0) {
+        const struct weir_notice *notice;
+        struct reason reason = {0};
+        int outcome = weir_wait_next(place->weir, -1, &notice);
+        if (outcome != 0) {
+            status = cli_waited(place->cli, place->weir, outcome);
+        } else if (notice->subscription == reader->subscription &&
+                   (err = erasure_reader_take(reader, place->weir, notice, &output.buffer,
+                                              &reason)) != 0) {
+            gone_say_error(reason.text);
+            status = cli_status(err);
+        } else if (output_is_full(&output) || reader->subscription == 0) {
+            status = output_end_strictly(&output, 0);
+        }
+    }
+    output_deinit(&output);
+    return status;
+}
+
 // A new export begins with the cluster that its ids belong to.
 static int begin_export(const struct cli *cli, const struct patterns *patterns, struct place *place,
                         uint64_t *events_out)
@@ -327,8 +390,8 @@ static int begin_export(const struct cli *cli, const struct patterns *patterns, 
     if (status == 0) {
         place->timers = waiting_timers_count(weir, patterns);
     }
-    weir_free(weir);
-    return status;
+    place->weir = weir;
+    return status != 0 || place->cursor ? status : read_erasures(place, ERASURES_SKIP);
 }
 
 // A cursor also passes the events that the token may not read. With more rights, the export would
@@ -355,19 +418,35 @@ static int check_reads(struct place *place, const char *reads, struct buffer *ou
     return 0;
 }
 
-// The mark of a restore comes last, because older programs expect the others right after line 1.
+// This waits until the rights are checked, so that a refused run leaves the file as it is.
+static int record_erasures(struct place *place, struct buffer *output)
+{
+    int status = place->cursor ? read_erasures(place, ERASURES_CATCH_UP) : 0;
+    weir_free(place->weir);
+    place->weir = NULL;
+    if (status != 0) {
+        return status;
+    }
+    if (place->cursor) {
+        erasure_reader_warn_if_denied(&place->erasures);
+    }
+    int err = erasures_mark_append(output, place->erasures.cursor, NULL, !place->is_file);
+    return err == 0 ? 0 : cli_fail(err, NULL);
+}
+
+// The marks of the rights come first, because older programs expect them right after line 1.
 static int begin_events(void *context, const char *reads, struct buffer *output)
 {
     struct place *place = context;
     int status = place->patterns.length == 0 ? check_reads(place, reads, output) : 0;
-    if (status != 0 || !place->former_cluster[0]) {
+    if (status != 0 || !place->weir) {
         return status;
     }
-    if (export_mark_append(output, EXPORT_MARK_RESTORED, place->former_cluster) != 0) {
+    if (place->former_cluster[0] &&
+        export_mark_append(output, EXPORT_MARK_RESTORED, place->former_cluster) != 0) {
         return cli_fail(ERR_MEMORY, NULL);
     }
-    place->former_cluster[0] = '\0';
-    return 0;
+    return record_erasures(place, output);
 }
 
 static int check_complete(const struct freshness *freshness)
@@ -402,6 +481,13 @@ static int export_events(const struct cli *cli, const struct options *options, s
             return cli_fail(ERR_MEMORY, NULL);
         }
     }
+    struct reason reason = {0};
+    bool skips_links = !names_link_folder(&options->patterns);
+    int err = erasure_reader_init(&place->erasures, &options->patterns, skips_links, &reason);
+    if (err != 0) {
+        return cli_fail(err, reason.text);
+    }
+    place->is_file = is_file;
     int status = is_file ? open_file(options->location, place) : 0;
     status = status != 0 ? status : begin_export(cli, &options->patterns, place, &events);
     if (status != 0) {
@@ -421,7 +507,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
         .cluster = place->cluster,
         .expected = options->patterns.count == 0 && !place->cursor ? events : 0,
         .is_export = true,
-        .skips_links = !names_link_folder(&options->patterns),
+        .skips_links = skips_links,
         .printed_out = &printed,
         .check_reads = begin_events,
         .context = place,
@@ -461,10 +547,12 @@ static int export_to_archive(const struct cli *cli, struct options *options, str
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {0};
-    struct place place = {0};
+    struct place place = {.cli = cli};
     command_parse(&command_export, cli, argc, argv, &options);
     int status = archive_is_location(options.location) ? export_to_archive(cli, &options, &place)
                                                        : export_events(cli, &options, &place);
+    weir_free(place.weir);
+    erasure_reader_deinit(&place.erasures);
     free(place.cursor);
     buffer_deinit(&place.patterns);
     buffer_deinit(&place.reads);

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "client-cli/archive/archive_erasures.h"
 #include "client-cli/common/clock.h"
 #include "client-cli/common/views.h"
 #include "client-cli/consume/replay_state.h"
@@ -157,6 +158,17 @@ static bool copies_lines(const struct replay *replay)
            replay->matches_count == 0;
 }
 
+// The events are gone for this reader, so it is told as of any other loss, but only once.
+static int skip_erased(struct replay *replay)
+{
+    if (replay->has_told_erased) {
+        return 0;
+    }
+    replay->has_told_erased = true;
+    return tell_gone(replay, "events that `weir rm' has erased are gone from this replay",
+                     " (--with-removed prints them)");
+}
+
 static int on_line(struct replay *replay, struct bytes line)
 {
     struct archive_line head;
@@ -178,7 +190,13 @@ static int on_line(struct replay *replay, struct bytes line)
         globs_select(&replay->wanted, head.name) &&
         (is_usual ? memcmp(head.timestamp.data, replay->time_min, TIMESTAMP_TEXT_LENGTH) >= 0
                   : timestamp_ms >= replay->options.subscribe.time_min_ms);
-    if (prints && is_usual && copies_lines(replay)) {
+    const struct exported_event event = {head.name, head.id, head.timestamp, replay->file_part};
+    if (prints && erased_set_has(&replay->erased, &event)) {
+        err = skip_erased(replay);
+        if (err != 0) {
+            return err;
+        }
+    } else if (prints && is_usual && copies_lines(replay)) {
         replay->printed++;
         err = buffer_append(&replay->output.buffer, bytes_of(line.data, line.length + 1));
     } else if (prints) {
@@ -244,6 +262,7 @@ static int print_file(struct replay *replay)
 {
     const struct archive_file *file = &replay->archive.file;
     struct archive_place place;
+    replay->file_part = archive_file_part(file);
     int outcome = archive_parts_place(&replay->parts, &place);
     if (outcome == 0) {
         outcome = reach_file(replay, place.first);
@@ -274,6 +293,9 @@ static int print_file(struct replay *replay)
 int replay_print_files(struct replay *replay)
 {
     int outcome = replay->has_position ? archive_parts_seek(&replay->parts, &replay->position) : 0;
+    if (outcome == 0 && !replay->includes_erased) {
+        outcome = archive_load_erasures(&replay->archive, &replay->erased);
+    }
     while (outcome == 0 && (outcome = archive_read_next(&replay->archive)) == 0) {
         outcome = print_file(replay);
         replay->seals = NULL;

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "client-cli/archive/archive_parts.h"
+#include "client-cli/common/erased_set.h"
 #include "client-cli/consume/consumer.h"
 #include "client-cli/consume/cursor_file.h"
 #include "client-cli/consume/globs.h"
@@ -31,6 +32,11 @@ struct replay {
     struct buffer accounted;            // the removals that the position has accounted for
     struct buffer cursor;               // both as text, with a NUL that does not count
     struct cursor_file cursor_file;
+
+    bool includes_erased;
+    struct erased_set erased;
+    uint32_t file_part; // of the current file, as `erased` counts them
+    bool has_told_erased;
 
     struct output output;
     uint64_t printed;

@@ -5,6 +5,8 @@
 
 #include <inttypes.h>
 
+#include "client-cli/archive/archive_erasures.h"
+
 enum { PIECE_BYTES = 256 * 1024 };
 
 static int report_gap(struct archive *archive, struct archive_name before,
@@ -84,6 +86,7 @@ static int read_file(struct archive_import *import)
     }
     if (before.number == 0) {
         memcpy(import->cluster, archive->file.cluster, sizeof import->cluster);
+        import->part = archive_file_part(&archive->file);
         return 0;
     }
     import->is_at_takeover = strcmp(archive->file.takeover.cluster, import->cluster) == 0;

@@ -14,6 +14,7 @@ struct archive_import {
     struct archive_name previous;      // the file that was supplied last; number 0: none
     char owner[EXPORT_CLUSTER_SIZE];   // the cluster of the last file
     char cluster[EXPORT_CLUSTER_SIZE]; // of the source; "": no file was read yet
+    uint32_t part;                     // of the source, as erased_set.h counts them
     struct archive_name first;         // at which the source begins
     bool is_at_takeover;               // the source has ended before the current file
 };

@@ -12,16 +12,15 @@
 #include "client-cli/common/command.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/option_values.h"
-#include "client-cli/import/archive_import.h"
 #include "client-cli/import/import_claim.h"
 #include "client-cli/import/import_data.h"
+#include "client-cli/import/import_input.h"
 #include "client-cli/import/import_records.h"
 #include "client-cli/import/import_target.h"
 #include "client-cli/import/import_undo.h"
 #include "client-cli/produce/produce_input.h"
 
 enum {
-    LINE_BYTES_MAX = 65536, // of the first
     IN_FLIGHT_MAX = 4096,
     START_TIMEOUT_MS = 60000,
 };
@@ -39,12 +38,9 @@ struct options {
 
 struct import {
     const struct cli *cli;
-    const char *path;
-    struct archive_import *archive; // NULL: the path is a file
+    struct import_input input;
     bool renumbers;
     uint32_t replicas;
-    struct line_source source;
-    char cluster[EXPORT_CLUSTER_SIZE]; // that the events are from
     uint64_t imported;
     struct late_events late; // of all connections
     struct copies copies;
@@ -93,7 +89,8 @@ static const struct option_row rows[] = {
      "always wait for a majority",
      AS_NUMBER(struct options, replicas, 1, REPLICAS_MAX), .is_usual = true},
     {"with-removed", 0, NULL, NULL,
-     "Also store the events that were imported earlier and have been removed from this cluster",
+     "Also store the events that `weir rm' has erased at the source, and those that were imported "
+     "earlier and have been removed from this cluster",
      AS_FLAG(struct options, includes_removed)},
     {"allow-duplicates", 0, NULL, NULL,
      "Bring removed events back although a link or an archive of this cluster then gets them "
@@ -117,7 +114,8 @@ static const struct syntax import_syntax = {
         "original-id and original-time keep the old ones. Events that the cluster has "
         "already, from an import, link or restore, are not stored again, so the same command "
         "continues an import that was interrupted. A second run of the same import waits for the "
-        "first. Expired events are skipped, and so are "
+        "first. Expired events are skipped, and so are those that the export records as erased, "
+        "and "
         "those that the cluster has removed since an earlier import. Exit status 8: events "
         "were skipped because the cluster may have them; 9: a member that did not answer may "
         "have copies too. Numbered events keep their numbers, which needs a majority; 10: a "
@@ -125,48 +123,6 @@ static const struct syntax import_syntax = {
     .examples = {"weir import events.json", "zstd -dc events.json.zst | weir import -",
                  "weir import s3://acme/clicks", "weir import events.json --data-dir /tmp/trial"},
 };
-
-// Reads up to the first line, which says where the events are from.
-static int open_source(struct import *import)
-{
-    struct reason reason = {0};
-    struct bytes line = {0};
-    struct bytes cluster;
-    struct line_source *source = &import->source;
-    int err = import->archive
-                  ? archive_import_begin(import->archive, source, LINE_BYTES_MAX, &reason)
-                  : line_source_open(source, import->path, LINE_BYTES_MAX, &reason);
-    err = err != 0 ? err : text_decoder_init(&source->text, NULL, &reason);
-    source->is_text = true;
-    while (err == 0) {
-        int outcome = line_source_peek(source, &line);
-        if (*import->cli->signal) {
-            return cli_status_of_signal(import->cli);
-        }
-        if (outcome == LINE_NONE) {
-            err = line_source_read(source, &reason);
-        } else if (outcome == 0 && export_line_is_blank(line)) {
-            line_source_take(source);
-            line = (struct bytes){0};
-        } else {
-            break;
-        }
-    }
-    if (err != 0) {
-        cli_say("%s", reason.text);
-        return STATUS_FAILURE;
-    }
-    if (export_mark_read(line, &cluster) != EXPORT_MARK_BEGIN ||
-        cluster.length >= sizeof import->cluster) {
-        cli_say("%s was not written by `weir export'; `weir produce --json %s --copy' copies other "
-                "events",
-                strcmp(import->path, "-") == 0 ? "standard input" : import->path, import->path);
-        return STATUS_FAILURE;
-    }
-    memcpy(import->cluster, cluster.data, cluster.length);
-    import->cluster[cluster.length] = '\0';
-    return 0;
-}
 
 static int check_name(void *context, const char *name, struct reason *reason)
 {
@@ -184,11 +140,18 @@ static int check_copy(void *context, const char *name, struct weir_id old, struc
     return import_undo_check(&import->undo, name, old, reason) == 0 ? 0 : ERR_INVALID;
 }
 
-static void note_mark(void *context, struct bytes line)
+static bool is_erased(void *context, struct bytes name, struct event_id id, struct bytes timestamp)
+{
+    const struct import *import = context;
+    return import_input_is_erased(&import->input, name, id, timestamp);
+}
+
+static int note_mark(void *context, struct bytes line, struct reason *reason)
 {
     struct import *import = context;
     import_undo_note_mark(&import->undo, line);
     import_claim_note_mark(&import->claim, line);
+    return import_input_check_mark(&import->input, line, reason);
 }
 
 // Waits for other runs, and reads the events that they have stored.
@@ -225,17 +188,18 @@ static int send_lines(struct import *import, struct producer *producer)
     struct buffer name = {0};
     bool names_several;
     struct produce_input input = {
-        .source = &import->source,
+        .source = &import->input.source,
         .is_json = true,
         .copies = &import->copies,
         .in_flight_max = IN_FLIGHT_MAX,
         .check_name = check_name,
         .check_copy = check_copy,
+        .is_erased = is_erased,
         .note_mark = note_mark,
         .before_turn = before_turn,
         .context = import,
     };
-    import_claim_init(&import->claim, import->cluster);
+    import_claim_init(&import->claim, import->input.cluster);
     import->awaits_claim = false;
     int status = produce_input_run(&input, producer, &name, &names_several);
     buffer_deinit(&name);
@@ -291,7 +255,7 @@ static int import_once(struct import *import, bool *is_lost_out)
         .batch_events_max = produce_input_batch_max(IN_FLIGHT_MAX),
     };
     struct producer producer = {0};
-    int status = open_source(import);
+    int status = import_input_open(&import->input);
     if (status == 0) {
         status = producer_open(&producer, import->cli, &options);
         producer.late = import->late;
@@ -300,7 +264,7 @@ static int import_once(struct import *import, bool *is_lost_out)
         *is_lost_out = producer.is_lost;
         producer_close(&producer);
     }
-    line_source_close(&import->source);
+    line_source_close(&import->input.source);
     return status;
 }
 
@@ -309,6 +273,7 @@ static void say_counts(const struct import *import)
     const struct copies *copies = &import->copies;
     char expired[48] = "";
     char removed[112] = "";
+    char erased[112] = "";
     if (copies->expired > 0) {
         snprintf(expired, sizeof expired, ", %" PRIu64 " had expired", copies->expired);
     }
@@ -317,9 +282,20 @@ static void say_counts(const struct import *import)
                  ", %" PRIu64 " removed since an earlier import (see --with-removed)",
                  copies->removed);
     }
-    cli_remark(import->cli, "%" PRIu64 " event%s imported, %" PRIu64 " were there already%s%s",
+    if (copies->erased > 0) {
+        snprintf(erased, sizeof erased, ", %" PRIu64 " erased at the source (see --with-removed)",
+                 copies->erased);
+    }
+    cli_remark(import->cli, "%" PRIu64 " event%s imported, %" PRIu64 " were there already%s%s%s",
                import->imported, import->imported == 1 ? "" : "s", copies->present, expired,
-               removed);
+               removed, erased);
+    if (copies->erased_present > 0) {
+        cli_remark(import->cli,
+                   "this cluster still has %" PRIu64
+                   " event%s that the source has erased: an import removes nothing, so run `weir "
+                   "rm' here too",
+                   copies->erased_present, copies->erased_present == 1 ? "" : "s");
+    }
 }
 
 // After the last line. Returns the exit status, that of the worst thing that is said.
@@ -361,7 +337,7 @@ static int say_result(const struct import *import)
 static int import_source(const struct cli *cli, struct import *import, bool is_forced)
 {
     bool is_lost = false;
-    import->copies.cluster = import->cluster;
+    import->copies.cluster = import->input.cluster;
     import->imported = 0;
     import->late = (struct late_events){0};
     import->records = (struct import_records){.copies = &import->copies};
@@ -369,11 +345,11 @@ static int import_source(const struct cli *cli, struct import *import, bool is_f
     import->target = (struct import_target){
         .cli = cli,
         .copies = &import->copies,
-        .last_source = import->archive ? import->archive->owner : import->cluster,
+        .last_source = import->input.archive ? import->input.archive->owner : import->input.cluster,
         .is_forced = is_forced,
     };
     int status = import_once(import, &is_lost);
-    while (is_lost && !*cli->signal && strcmp(import->path, "-") != 0) {
+    while (is_lost && !*cli->signal && strcmp(import->input.path, "-") != 0) {
         cli_remark(cli, "connecting again");
         is_lost = false;
         import->records.err = 0;
@@ -417,7 +393,7 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
     const struct version_vector *seals;
     while ((status == STATUS_OK || status == STATUS_SKIPPED || status == STATUS_NOT_CURRENT ||
             status == STATUS_FEWER_REPLICAS) &&
-           import->archive && (seals = archive_import_cross(import->archive))) {
+           import->input.archive && (seals = archive_import_cross(import->input.archive))) {
         copies_follow_restore(&import->copies, seals);
         int next = import_source(cli, import, is_forced);
         bool is_milder =
@@ -430,19 +406,21 @@ static int import_to_cluster(const struct cli *cli, struct import *import, bool 
 
 static int import_to_directory(const struct cli *cli, struct import *import, const char *data_dir)
 {
-    int status = open_source(import);
-    if (status == 0 && import->archive && strcmp(import->cluster, import->archive->owner) != 0) {
+    int status = import_input_open(&import->input);
+    if (status == 0 && import->input.archive &&
+        strcmp(import->input.cluster, import->input.archive->owner) != 0) {
         cli_say("%s has events of several clusters, which cannot all keep their ids: import it "
                 "into a running cluster, without --data-dir",
-                import->path);
+                import->input.path);
         status = STATUS_FAILURE;
     }
-    status = status ? status : import_data(cli, &import->source, import->cluster, data_dir);
-    if (status == 0 && import->archive && import->archive->is_at_takeover) {
-        cli_say("%s was taken over meanwhile: the new cluster's events are left out", import->path);
+    status = status ? status : import_data(&import->input, data_dir);
+    if (status == 0 && import->input.archive && import->input.archive->is_at_takeover) {
+        cli_say("%s was taken over meanwhile: the new cluster's events are left out",
+                import->input.path);
         status = STATUS_NOT_CURRENT;
     }
-    line_source_close(&import->source);
+    line_source_close(&import->input.source);
     return status;
 }
 
@@ -467,17 +445,20 @@ static int run(struct cli *cli, int argc, char **argv)
     struct options options = {0};
     command_parse(&command_import, cli, argc, argv, &options);
     struct import import = {.cli = cli,
-                            .path = options.location,
+                            .input = {.cli = cli,
+                                      .path = options.location,
+                                      .skips_erased = !options.includes_removed,
+                                      .copy_fd = -1},
                             .renumbers = options.renumbers,
                             .replicas = options.replicas,
                             .copies.allows_duplicates = options.allows_duplicates,
                             .copies.stores_removed = options.includes_removed};
     struct archive_import archive = {0};
     int status = 0;
-    if (is_archive(import.path)) {
-        import.archive = &archive;
-        status =
-            archive_import_open(&archive, cli, import.path, &options.bucket, options.is_forced);
+    if (is_archive(import.input.path)) {
+        import.input.archive = &archive;
+        status = archive_import_open(&archive, cli, import.input.path, &options.bucket,
+                                     options.is_forced);
     }
     if (status == 0) {
         status = options.data_dir ? import_to_directory(cli, &import, options.data_dir)
@@ -487,6 +468,7 @@ static int run(struct cli *cli, int argc, char **argv)
         cli_remark(cli, "the import has stopped in %s/%s", bucket_location(archive.archive.bucket),
                    archive.archive.key);
     }
+    import_input_deinit(&import.input);
     archive_import_close(&archive);
     return status;
 }

@@ -23,8 +23,7 @@
 #include "proto/text/calendar.h"
 #include "proto/text/event_json.h"
 
-#define CLUSTER_NAME "weir"                                 // an export does not tell it
-#define LINE_BYTES_MAX (6 * EVENT_DATA_BYTES_CEILING + MIB) // six bytes for one: \u0000
+#define CLUSTER_NAME "weir" // an export does not tell it
 
 // The chunk of an actor that is being filled.
 struct strand {
@@ -36,6 +35,7 @@ struct strand {
 };
 
 struct making {
+    const struct import_input *input;
     struct line_source *source;
     const char *cluster;
     struct backup_writer writer;
@@ -45,6 +45,7 @@ struct making {
     struct buffer chunk;
     void *compress_state;
     uint64_t events;
+    uint64_t erased; // events that were skipped
     struct identity_table identities;
     uint64_t doubled; // events that the export has under two ids
     bool is_whole;    // the last line says so
@@ -159,13 +160,22 @@ static int add_line(struct making *making, struct bytes line, struct reason *rea
     outcome = outcome != 0
                   ? outcome
                   : event_json_read(&making->json, line, (struct event_id){0}, NULL, 0, &why);
-    if (outcome == 0 && making->json.number > 0) {
+    const struct event_json *json = &making->json;
+    if (outcome == 0 &&
+        import_input_is_erased(making->input, json->name, json->id, json->timestamp)) {
+        making->erased++;
+        return 0;
+    }
+    if (outcome == EVENT_JSON_NONE) {
+        outcome = import_input_check_mark(making->input, line, &why);
+    } else if (outcome == 0 && json->number > 0) {
         outcome =
             reason_set(&why, ERR_UNSUPPORTED,
                        "--data-dir cannot store numbered events; restore a backup instead, or "
                        "import into a running cluster");
+    } else if (outcome == 0) {
+        outcome = add_event(making, &why);
     }
-    outcome = outcome == 0 ? add_event(making, &why) : outcome;
     return outcome >= 0 ? 0
                         : reason_set(reason, outcome, "line %" PRIu64 ": %s",
                                      making->source->number + 1, why.text);
@@ -244,13 +254,16 @@ static int make_directory(const char *data_dir, char path[PATH_MAX], struct reas
                             strerror(errno));
 }
 
-int import_data(const struct cli *cli, struct line_source *source, const char *cluster,
-                const char *data_dir)
+int import_data(struct import_input *input, const char *data_dir)
 {
+    const struct cli *cli = input->cli;
+    struct line_source *source = &input->source;
+    const char *cluster = input->cluster;
     char path[PATH_MAX];
     struct uuid uuid;
     struct reason reason = {0};
     struct making making = {
+        .input = input,
         .source = source,
         .cluster = cluster,
         .strands = calloc(ACTORS_MAX + 1, sizeof *making.strands),
@@ -260,7 +273,7 @@ int import_data(const struct cli *cli, struct line_source *source, const char *c
     err = err ? reason_set(&reason, err, "%s", err_text(err))
               : make_directory(data_dir, path, &reason);
     bool is_made = !err;
-    source->line_max = LINE_BYTES_MAX;
+    source->line_max = EXPORT_LINE_BYTES_MAX;
     err = err ? err : make_backup(cli, &making, path, &uuid, &reason);
     making_deinit(&making);
     int status = *cli->signal ? cli_status_of_signal(cli) : cli_status(err);
@@ -268,6 +281,11 @@ int import_data(const struct cli *cli, struct line_source *source, const char *c
         cli_say("%s", reason.text);
     }
     status = status ? status : restore_backup(cli, path, data_dir);
+    if (status == 0 && making.erased > 0) {
+        cli_remark(cli,
+                   "%" PRIu64 " event%s erased at the source, and left out (see --with-removed)",
+                   making.erased, making.erased == 1 ? " was" : "s were");
+    }
     if (status == 0 && making.doubled > 0) {
         cli_say("%" PRIu64 " event%s twice in the export, under different ids, and so in the new "
                 "node. An import without --data-dir stores each once",

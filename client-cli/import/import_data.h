@@ -2,10 +2,7 @@
 // the new directory, which is restored like others.
 #pragma once
 
-#include "client-cli/common/command.h"
-#include "client-cli/common/line_source.h"
+#include "client-cli/import/import_input.h"
 
-// Reads the lines behind the first one, which named this cluster. The exit status, after saying
-// what is wrong.
-int import_data(const struct cli *cli, struct line_source *source, const char *cluster,
-                const char *data_dir);
+// Reads the open input to its end. The exit status, after saying what is wrong.
+int import_data(struct import_input *input, const char *data_dir);

@@ -15,12 +15,12 @@ int import_records_subscribe(struct weir *weir, const char *writer,
 {
     const char *const name = IMPORTS_NAMESPACE;
     const struct weir_attribute match = {.key = weir_text(IMPORT_RECORD_WRITER),
-                                         .value = weir_text(writer)};
+                                         .value = weir_text(writer ? writer : "")};
     options.size = sizeof options;
     options.names = &name;
     options.names_count = 1;
     options.attributes = &match;
-    options.attributes_count = 1;
+    options.attributes_count = writer ? 1 : 0;
     return weir_subscribe(weir, &options, subscription_out);
 }
 
@@ -55,7 +55,8 @@ static int load_of_writer(struct import_records *records, struct producer *produ
             continue;
         }
         if (notice->kind == WEIR_NOTICE_EVENT &&
-            import_history_read(&copies->history, copies->cluster, notice->event) != 0) {
+            import_history_read(&copies->history, copies->cluster, notice->event, writer != NULL) !=
+                0) {
             return cli_fail(ERR_MEMORY, NULL);
         }
         if (notice->kind != WEIR_NOTICE_END) {
@@ -74,7 +75,10 @@ static int load_of_writer(struct import_records *records, struct producer *produ
 int import_records_load(struct import_records *records, struct producer *producer)
 {
     int status = load_of_writer(records, producer, IMPORT_WRITER_UNLIMITED);
-    return status != 0 ? status : load_of_writer(records, producer, IMPORT_WRITER_OWN);
+    if (status == 0) {
+        status = load_of_writer(records, producer, IMPORT_WRITER_OWN);
+    }
+    return status != 0 ? status : load_of_writer(records, producer, NULL);
 }
 
 static void on_recorded(struct weir *weir, const struct weir_produced *produced)

@@ -28,6 +28,7 @@ int import_records_finish(struct import_records *records, struct producer *produ
 int import_records_report(const struct import_records *records);
 
 // As weir_subscribe and weir_produce, for the records of one writer, and for one new record.
+// Without a writer, it reads all records that the token may see.
 int import_records_subscribe(struct weir *weir, const char *writer,
                              struct weir_subscribe_options options, uint64_t *subscription_out);
 int import_records_send(struct weir *weir, struct weir_bytes data, weir_on_produced *on_produced,

@@ -80,6 +80,8 @@ void copies_restart(struct copies *copies)
     copies->present = 0;
     copies->doubtful = 0;
     copies->removed = 0;
+    copies->erased = 0;
+    copies->erased_present = 0;
     copies->expired = 0;
     copies->is_whole = false;
     bare_copies_restart(&copies->bare);
@@ -363,13 +365,18 @@ static int skip_if_linked(struct copies *copies, struct weir_id old, bool is_sto
 static int skip_unless_new(struct copies *copies, struct weir_id old, const char *name,
                            struct reason *reason)
 {
-    bool is_recorded = import_history_has(&copies->history, old);
+    bool is_recorded = import_history_has(&copies->history, old, bytes_of_text(name));
     int outcome = skip_if_stored(copies, old, is_recorded);
     if (outcome == 0 || outcome == COPIES_SKIP) {
         outcome = skip_if_linked(copies, old, outcome == COPIES_SKIP, reason);
     }
     if (outcome != 0) {
+        copies->erased_present += outcome == COPIES_SKIP && copies->is_erased;
         return outcome;
+    }
+    if (copies->is_erased) {
+        copies->erased++;
+        return COPIES_SKIP;
     }
     copies->was_removed = is_recorded || precedes_numbered_copy(copies, old, name);
     if (copies->was_removed && !copies->stores_removed) {

@@ -29,6 +29,8 @@ struct copies {
     bool stores_removed;              // the history does not keep an event from being stored
     bool allows_duplicates;           // a bare copy does not keep an event from being stored
     uint64_t removed;                 // events that were skipped because of the history
+    uint64_t erased;                  // events that were skipped because the source has erased them
+    uint64_t erased_present;          // such events that the target has, which count as present
     uint64_t expired;                 // events that were skipped because they are due
     uint64_t present;                 // events that were skipped because the target has them
     uint64_t doubtful;                // events that were skipped because it may have them
@@ -39,6 +41,7 @@ struct copies {
     bool is_for_leader; // set by the caller: the leader needs room for its attributes
     uint64_t number;    // set by the caller: the number that the copy must get; 0: none or any
     bool is_expired;    // set by the caller: its time to live has passed
+    bool is_erased;     // set by the caller: `weir rm` has taken it at the source
     struct event_identity identity;
     bool is_incomplete;
     bool is_unmarked;

@@ -1,27 +1,17 @@
-// Open addressing with linear probing, at most three quarters full. Large tables are mapped from a
-// file, so that the kernel can page them out and an import needs no more memory for a large
-// cluster.
+// Open addressing with linear probing, at most three quarters full.
 
 #include "client-cli/produce/identity_table.h"
 
 #include <assert.h>
-#include <errno.h>
-#include <fcntl.h>
-#include <stdlib.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
-#include "client-cli/common/whole_file.h"
+#include "client-cli/common/scratch_map.h"
 #include "proto/base/hash.h"
-#include "proto/base/limits.h"
 
-enum { CAPACITY_MIN = 1024, IN_MEMORY_BYTES_MAX = 32 * MIB };
+enum { CAPACITY_MIN = 1024 };
 
 void identity_table_deinit(struct identity_table *table)
 {
-    if (table->slots) {
-        munmap(table->slots, table->capacity * sizeof *table->slots);
-    }
+    scratch_map_close(table->slots, table->capacity * sizeof *table->slots);
     *table = (struct identity_table){0};
 }
 
@@ -60,40 +50,13 @@ static void put_entry(struct identity_table *table, const struct identity_entry 
     table->count++;
 }
 
-// The space is allocated at once: on a full disk, a write to the mapping would raise SIGBUS.
-static int open_temporary(size_t bytes, int *fd_out, struct reason *reason)
-{
-    int fd = temporary_open();
-    int why = fd < 0 ? errno : posix_fallocate(fd, 0, (off_t)bytes);
-    if (why == 0) {
-        *fd_out = fd;
-        return 0;
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
-    return reason_set(reason, ERR_IO,
-                      "cannot make a temporary file of %zu MiB in %s: %s; set TMPDIR to another "
-                      "directory",
-                      (size_t)(bytes / MIB), temporary_directory(), strerror(why));
-}
-
 static int grow_table(struct identity_table *table, struct reason *reason)
 {
     struct identity_table grown = {.capacity = table->slots ? 2 * table->capacity : CAPACITY_MIN};
-    size_t bytes = grown.capacity * sizeof *grown.slots;
-    int fd = -1;
-    int err = bytes > IN_MEMORY_BYTES_MAX ? open_temporary(bytes, &fd, reason) : 0;
+    void *slots;
+    int err = scratch_map_open(grown.capacity * sizeof *grown.slots, &slots, reason);
     if (err != 0) {
         return err;
-    }
-    int flags = fd < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED;
-    void *slots = mmap(NULL, bytes, PROT_READ | PROT_WRITE, flags, fd, 0);
-    if (fd >= 0) {
-        close(fd);
-    }
-    if (slots == MAP_FAILED) {
-        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
     }
     grown.slots = slots;
     for (size_t i = 0; table->slots && i < table->capacity; i++) {

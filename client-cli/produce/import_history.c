@@ -1,5 +1,8 @@
 // The history has exact ids, not a cursor. A file may hold any selection of the source's events,
 // and a cursor would make a later import skip those that an earlier selection left out.
+//
+// The ids of another token are filed under each of its rights. So a lookup tries the namespace
+// itself, and each subtree that contains it.
 
 #include "client-cli/produce/import_history.h"
 
@@ -11,6 +14,7 @@
 #include "client-cli/common/views.h"
 #include "proto/base/hash.h"
 #include "proto/base/list.h"
+#include "proto/model/events/import_record.h"
 
 enum { PAIR_TEXT_SIZE = 2 * 21 + 1 };
 
@@ -34,6 +38,9 @@ void import_history_deinit(struct import_history *history)
 {
     while (history->recorded.first) {
         remove_run(&history->recorded, history->recorded.first);
+    }
+    while (history->by_right.first) {
+        remove_run(&history->by_right, history->by_right.first);
     }
     while (history->unsaved.first) {
         remove_run(&history->unsaved, history->unsaved.first);
@@ -101,8 +108,33 @@ static int read_runs(struct tree *runs, uint64_t actor, struct bytes rest)
     return 0;
 }
 
+// `text` is a name, or a subtree without its "**".
+static uint64_t key_of_right(struct bytes text, bool is_subtree, uint64_t actor)
+{
+    return hash64_keyed(text, 2 * actor + is_subtree);
+}
+
+static int read_for_rights(struct import_history *history, const struct weir_event *record,
+                           uint64_t actor, struct bytes runs)
+{
+    struct weir_attribute attribute;
+    size_t position = 0;
+    int err = 0;
+    while (err == 0 && weir_event_attribute(record, &position, &attribute) == 0) {
+        struct bytes key = bytes_from(attribute.key);
+        struct bytes text = bytes_from(attribute.value);
+        if (bytes_equal(key, bytes_of_text(IMPORT_RECORD_NAME))) {
+            err = read_runs(&history->by_right, key_of_right(text, false, actor), runs);
+        } else if (bytes_equal(key, bytes_of_text(IMPORT_RECORD_SUBTREE)) && text.length >= 2) {
+            text.length -= 2;
+            err = read_runs(&history->by_right, key_of_right(text, true, actor), runs);
+        }
+    }
+    return err;
+}
+
 int import_history_read(struct import_history *history, const char *cluster,
-                        const struct weir_event *record)
+                        const struct weir_event *record, bool is_trusted)
 {
     struct bytes rest = bytes_from(record->data);
     uint64_t source;
@@ -111,14 +143,33 @@ int import_history_read(struct import_history *history, const char *cluster,
         !import_history_take_number(&rest, &actor)) {
         return 0;
     }
-    return read_runs(&history->recorded, actor, rest);
+    return is_trusted ? read_runs(&history->recorded, actor, rest)
+                      : read_for_rights(history, record, actor, rest);
 }
 
-bool import_history_has(struct import_history *history, struct weir_id id)
+static bool has_counter(struct tree *runs, uint64_t key, uint64_t counter)
 {
-    const struct id_run *run =
-        run_of(tree_at_or_below(&history->recorded, id.actor, id.counter), id.actor);
-    return run && id.counter < run->end;
+    const struct id_run *run = run_of(tree_at_or_below(runs, key, counter), key);
+    return run && counter < run->end;
+}
+
+bool import_history_has(struct import_history *history, struct weir_id id, struct bytes name)
+{
+    if (has_counter(&history->recorded, id.actor, id.counter)) {
+        return true;
+    }
+    struct tree *runs = &history->by_right;
+    if (!runs->first) {
+        return false;
+    }
+    for (size_t length = 0; length <= name.length; length++) {
+        if ((length == 0 || name.data[length - 1] == '/') &&
+            has_counter(runs, key_of_right(bytes_of(name.data, length), true, id.actor),
+                        id.counter)) {
+            return true;
+        }
+    }
+    return has_counter(runs, key_of_right(name, false, id.actor), id.counter);
 }
 
 // --- Writing -----------------------------------------------------------------------------------

@@ -9,6 +9,7 @@
 // Zero-initialised is empty.
 struct import_history {
     struct tree recorded; // runs of ids, by actor
+    struct tree by_right; // runs of ids that count only within a right, by that and the actor
     struct tree unsaved;  // runs of ids that no record has yet, by actor
 };
 
@@ -18,12 +19,12 @@ void import_history_deinit(struct import_history *history);
 bool import_history_take_number(struct bytes *rest, uint64_t *number_out);
 
 // Takes in a record of the target. Ignores the records of other sources than `cluster`, and stops
-// at malformed data. ERR_MEMORY.
+// at malformed data. Unless it `is_trusted`, it counts only within its writer's rights. ERR_MEMORY.
 int import_history_read(struct import_history *history, const char *cluster,
-                        const struct weir_event *record) MUST_CHECK;
+                        const struct weir_event *record, bool is_trusted) MUST_CHECK;
 
-// Whether a record lists this id.
-bool import_history_has(struct import_history *history, struct weir_id id);
+// Whether a record that counts for this namespace lists the id.
+bool import_history_has(struct import_history *history, struct weir_id id, struct bytes name);
 
 // Notes an id for the next record. ERR_MEMORY.
 int import_history_add(struct import_history *history, struct weir_id id) MUST_CHECK;

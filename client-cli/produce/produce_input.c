@@ -118,11 +118,14 @@ static int add_copy(struct stream *stream, struct weir_draft *draft, struct reas
     if (options->is_import && check_expiry(&stream->json, &copies->is_expired, reason) != 0) {
         return ERR_INVALID;
     }
+    const struct produce_input *input = stream->input;
+    copies->is_erased =
+        input->is_erased && input->is_erased(input->context, bytes_of_text(draft->name),
+                                             stream->json.id, stream->json.timestamp);
     int outcome = copies_prepare(copies, old, bytes_to(stream->json.timestamp), draft, reason);
     if (outcome != 0) {
         return outcome == COPIES_WAIT ? ERR_BUSY : outcome == COPIES_SKIP ? 0 : outcome;
     }
-    const struct produce_input *input = stream->input;
     int err = input->check_copy ? input->check_copy(input->context, draft->name, old, reason) : 0;
     if (err != 0) {
         return err == ERR_BUSY ? err : ERR_INVALID;
@@ -164,8 +167,9 @@ static int add_json(struct stream *stream, struct bytes line, struct reason *rea
         int other = export_mark_follow(line, copies->cluster, &copies->is_whole, reason);
         err = other != 0 ? other : err;
     }
-    if (err == EVENT_JSON_NONE && input->note_mark) {
-        input->note_mark(input->context, line);
+    if (err == EVENT_JSON_NONE && input->note_mark &&
+        input->note_mark(input->context, line, reason) != 0) {
+        return ERR_INVALID;
     }
     if (err != 0) {
         return err;

@@ -22,8 +22,10 @@ struct produce_input {
     // The same, but only for a copy that is about to be stored. After ERR_BUSY, the line is read
     // again in the next turn. May be NULL.
     int (*check_copy)(void *context, const char *name, struct weir_id old, struct reason *reason);
-    // Called for each line of JSON that is not an event. May be NULL.
-    void (*note_mark)(void *context, struct bytes line);
+    // Whether the source has erased the original of a copy, which is then skipped. May be NULL.
+    bool (*is_erased)(void *context, struct bytes name, struct event_id id, struct bytes timestamp);
+    // Called for each line of JSON that is not an event. It may refuse that line too. May be NULL.
+    int (*note_mark)(void *context, struct bytes line, struct reason *reason);
     // Called before each turn of the producer. `idle_fd` is the input if the turn would wait only
     // for that, or else -1. Returns 0 or the exit status. May be NULL.
     int (*before_turn)(void *context, struct producer *producer, int idle_fd);

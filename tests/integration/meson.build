@@ -31,6 +31,7 @@ integration_tests = {
     'export': 180,
     'freshness': 120,
     'import_linked': 180,
+    'import_erased': 180,
     'import_once': 180,
     'import_removed': 180,
     'real_stores': 600,

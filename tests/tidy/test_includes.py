@@ -197,6 +197,8 @@ TABLE = {
     + ["proto/os/systemd_copy.h"]  # a refused token may need a restart
     + model("numbered/number_range")  # notices name numbers
     + model("removal/gone_doubt", "removal/gone_notice")  # and causes, as a node does
+    + model("removal/removal", "subscriptions/position")  # an export records erasures
+    + model("reading/glob", "events/namespace")  # of its own namespaces
     + model("numbered/numbered")  # the cursor of a barrier
     + model("reading/attribute_match")  # --attr and --attr-any
     + model("reading/resume_cursor", "events/version_vector"),  # positions are checked
@@ -255,6 +257,7 @@ TABLE = {
     + model("numbered/numbered", "events/version_vector"),  # the cursor of a barrier
     "client-cli/import": COPYING_COMMAND
     + ["client-cli/produce/", "client-cli/archive/archive.h"]
+    + ["client-cli/archive/archive_erasures.h"]
     + ["client-cli/backup/backup_writer.h", "client-cli/backup/restore.h"]  # --data-dir
     + model("events/chunk", "events/version_vector", "reading/resume_cursor")
     + model("events/import_record")

@@ -5,7 +5,9 @@
 #include <assert.h>
 
 #include "proto/base/limits.h"
+#include "proto/model/events/import_record.h"
 #include "proto/model/events/namespace.h"
+#include "proto/model/removal/removal.h"
 #include "proto/model/subscriptions/subscription_event.h"
 
 enum {
@@ -401,9 +403,50 @@ static struct bytes parked_from(const struct event *event)
     return (struct bytes){0};
 }
 
+// Whether the list and the right have a name in common.
+static bool overlaps_right(const struct rights_list *list, struct filter_entry right)
+{
+    const struct rights_list other = {.entries = {right}, .count = 1};
+    for (uint32_t i = 0; i < list->count; i++) {
+        const struct filter_entry *entry = &list->entries[i];
+        if (covers_prefix(&other, entry->is_exact ? entry->text : subtree_prefix(entry->text),
+                          entry->is_exact)) {
+            return true;
+        }
+    }
+    return covers_list(list, &other);
+}
+
+static bool overlaps_import_record(const struct rights_list *list, const struct event *event)
+{
+    struct bytes rest = event->attributes;
+    struct attribute attribute;
+    size_t left = 0;
+    int err = rest.length > 0 ? attributes_begin(&rest, &left) : 0;
+    for (; err == 0 && left > 0 && attributes_next(&rest, &attribute) == 0; left--) {
+        bool is_name = bytes_equal(attribute.key, bytes_of_text(IMPORT_RECORD_NAME));
+        bool is_right =
+            is_name || (bytes_equal(attribute.key, bytes_of_text(IMPORT_RECORD_SUBTREE)) &&
+                        is_subtree(attribute.value));
+        if (is_right && overlaps_right(list, (struct filter_entry){.text = attribute.value,
+                                                                   .is_exact = is_name})) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool rights_cover_event(const struct rights_list *list, const struct event *event)
 {
-    struct bytes name = namespace_is_parked(event->name) ? parked_from(event) : event->name;
+    if (namespace_is_imports(event->name)) {
+        return overlaps_import_record(list, event);
+    }
+    struct bytes name = event->name;
+    if (namespace_is_parked(name)) {
+        name = parked_from(event);
+    } else if (bytes_equal(name, bytes_of_text(REMOVALS_NAMESPACE))) {
+        name = removal_erased_name(event->data);
+    }
     return name.length > 0 && rights_cover_name(list, name);
 }
 

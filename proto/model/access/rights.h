@@ -62,7 +62,8 @@ const struct rights_list *rights_readable(const struct rights *rights, struct ri
 // Whether `holder` has the rights of a derived token, whose `consume` allows only reading.
 bool rights_cover_lists(const struct rights *holder, const struct rights *wanted);
 
-// By its name; a parked event by the one that it had before.
+// By its name; a parked event by the one that it had before, an erasure by the one that it takes,
+// and an import record if a right of its writer overlaps the list.
 bool rights_cover_event(const struct rights_list *list, const struct event *event);
 
 // Whether one entry of the list covers every name that the glob can match, by the literal bytes

@@ -4,13 +4,17 @@
 // Its data is decimal numbers with a space after each: the hash64 of the source cluster's uuid as
 // text, an actor, and for each run of counters its distance from the end of the previous run, and
 // its length. The node adds the attribute "writer": the name of the token, or "**" for a client
-// without limits. An import obeys only the records of its own token, and those of "**".
+// without limits. It also adds each of the token's rights to produce, as "name" or as "subtree"
+// with its "**". An import obeys the records of "**" and of its own token, and those of other
+// tokens for the namespaces that their rights covered.
 #pragma once
 
 #include "proto/base/bytes.h"
 
 #define IMPORTS_NAMESPACE "/$weir/imports"
 #define IMPORT_RECORD_WRITER "writer"
+#define IMPORT_RECORD_NAME "name"
+#define IMPORT_RECORD_SUBTREE "subtree"
 #define IMPORT_WRITER_UNLIMITED "**"
 #define IMPORT_WRITER_OWN "*" // in a read, the node replaces it with the name of the reader's token
 

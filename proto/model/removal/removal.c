@@ -148,6 +148,15 @@ bool removal_is_erasure(struct bytes data)
     return data.length >= HEAD_LENGTH && (data.data[1] & FLAG_ERASURE);
 }
 
+struct bytes removal_erased_name(struct bytes data)
+{
+    if (!removal_is_erasure(data) || !(data.data[1] & FLAG_EXACT) ||
+        load_be16(data.data + 2) > data.length - HEAD_LENGTH) {
+        return (struct bytes){0};
+    }
+    return bytes_of(data.data + HEAD_LENGTH, load_be16(data.data + 2));
+}
+
 uint64_t removal_positions(const struct removal *removal, struct event_id first, unsigned count)
 {
     assert(count >= 1 && count <= CHUNK_EVENTS_MAX);

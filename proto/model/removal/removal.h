@@ -47,6 +47,9 @@ int removal_decode(struct bytes data, struct removal *removal_out) MUST_CHECK;
 // Reads `is_erasure` from the data, without decoding or checking the rest.
 bool removal_is_erasure(struct bytes data);
 
+// Returns the exact name of an erasure in the same way. Empty for any other removal.
+struct bytes removal_erased_name(struct bytes data);
+
 // Whether it is a removal for a time to live that lists the namespaces of its events.
 static inline bool removal_has_list(const struct removal *removal)
 {

@@ -12,6 +12,7 @@
 #include "proto/model/events/import_record.h"
 #include "proto/model/events/namespace.h"
 #include "proto/model/removal/misdating.h"
+#include "proto/model/removal/removal.h"
 #include "proto/model/requests/request_type.h"
 #include "proto/model/subscriptions/subscription_event.h"
 #include "proto/text/calendar.h"
@@ -432,12 +433,17 @@ bool access_shows(const struct session *session, const struct event *event)
             rights_cover_event(&rights->read, event));
 }
 
+static bool is_removals(struct bytes name)
+{
+    return bytes_equal(name, bytes_of_text(REMOVALS_NAMESPACE));
+}
+
 static bool covers(const struct session *session, const struct filter *filter,
                    const struct glob *glob)
 {
     bool is_exact;
     struct bytes prefix = glob_prefix(glob, &is_exact);
-    const struct rights_list *within = filter_within(filter); // of parked events
+    const struct rights_list *within = filter_within(filter);
     if ((is_exact && namespace_is_hidden(prefix)) || namespace_is_timer(prefix) ||
         (session->derived && namespace_is_system(prefix))) {
         return false;
@@ -447,15 +453,16 @@ static bool covers(const struct session *session, const struct filter *filter,
     }
     struct rights_list room;
     const struct rights_list *readable = rights_readable(session->rights, &room);
+    bool is_narrowed = within && rights_cover_filter(readable, within->entries, within->count);
     if (is_exact && namespace_is_imports(prefix)) {
-        return session->rights->produce.count > 0 && readable->count > 0;
+        return session->rights->produce.count > 0 && readable->count > 0 &&
+               (!within || is_narrowed);
     }
     if (is_exact && bytes_equal(prefix, bytes_of_text(CLOCKS_NAMESPACE))) {
         return readable->count > 0; // a reader needs the misdatings to tell the age of an event
     }
-    return rights_cover_glob(readable, glob) ||
-           (namespace_is_parked(prefix) && within &&
-            rights_cover_filter(readable, within->entries, within->count));
+    bool is_about_others = namespace_is_parked(prefix) || (is_exact && is_removals(prefix));
+    return rights_cover_glob(readable, glob) || (is_about_others && is_narrowed);
 }
 
 bool access_covers(const struct session *session, const struct filter *filter)
@@ -523,11 +530,14 @@ int access_filter(const struct session *session, const struct filter_entry *entr
         return refuse_filter(session, reason);
     }
     for (size_t i = 0; i < count && consume && conditions; i++) {
-        own.within = namespace_is_parked(entries[i].text) ? consume : own.within;
+        struct bytes text = entries[i].text;
+        bool is_about_others = namespace_is_parked(text) || is_removals(text) ||
+                               (namespace_is_imports(text) && own.attributes_count == 0);
+        own.within = is_about_others ? consume : own.within;
     }
     // A token reads only the import records that count for it.
     struct attribute_match writer = {.name = bytes_of_text(IMPORT_RECORD_WRITER)};
-    bool may_read_imports = !consume || selects_writer(&own, IMPORT_WRITER_UNLIMITED);
+    bool may_read_imports = !consume || own.within || selects_writer(&own, IMPORT_WRITER_UNLIMITED);
     if (consume && !session->denied && !session->derived && count == 1 &&
         namespace_is_imports(entries->text) && selects_writer(&own, IMPORT_WRITER_OWN)) {
         writer.value = session_token_name(session);

@@ -1,4 +1,5 @@
-// The node sets the writer, so that a token cannot make the import of another client skip events.
+// The node sets the writer and its rights, so that a token cannot make the import of another client
+// skip events that it could not have stored itself.
 
 #include "server/session/produce/import_record_check.h"
 
@@ -30,13 +31,24 @@ static bool is_record_data(struct bytes data)
 
 static int append_record(struct buffer *out, struct bytes data, const struct session *session)
 {
-    const struct attribute writer = {
+    static_assert(1 + RIGHTS_ENTRIES_MAX <= ATTRIBUTES_MAX &&
+                      (1 + RIGHTS_ENTRIES_MAX) * (NAMESPACE_BYTES_MAX + 32) <= ATTRIBUTES_BYTES_MAX,
+                  "a record has room for all rights");
+    const struct rights *rights = session->rights;
+    struct attribute list[1 + RIGHTS_ENTRIES_MAX] = {{
         .key = bytes_of_text(IMPORT_RECORD_WRITER),
-        .value =
-            session->rights ? session_token_name(session) : bytes_of_text(IMPORT_WRITER_UNLIMITED),
-    };
+        .value = rights ? session_token_name(session) : bytes_of_text(IMPORT_WRITER_UNLIMITED),
+    }};
+    uint32_t rights_count = rights ? rights->produce.count : 0;
+    for (uint32_t i = 0; i < rights_count; i++) {
+        const struct filter_entry *right = &rights->produce.entries[i];
+        list[1 + i] = (struct attribute){
+            .key = bytes_of_text(right->is_exact ? IMPORT_RECORD_NAME : IMPORT_RECORD_SUBTREE),
+            .value = right->text,
+        };
+    }
     struct buffer attributes = {0};
-    int err = attributes_append(&attributes, &writer, 1, (struct event_id){0});
+    int err = attributes_append(&attributes, list, 1 + rights_count, (struct event_id){0});
     if (err == 0) {
         err = event_append(out, bytes_of_text(IMPORTS_NAMESPACE), data, buffer_bytes(&attributes));
     }

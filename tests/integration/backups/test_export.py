@@ -7,6 +7,7 @@ import random
 import resource
 import signal
 
+from harness.archives import NO_ERASURES
 from harness.weir_test import (
     ENVIRONMENT,
     SERVER,
@@ -75,7 +76,7 @@ def everything_is_kept(folder):
     expect_equal(exported, source.events(), "what consume shows")
     # A cursor mark saves the progress whenever the export has to wait for the node.
     kinds = [m["mark"] for m in marks if m["mark"] != "cursor"]
-    expect_equal(kinds, ["export", "reads", "end"], "marks")
+    expect_equal(kinds, ["export", "reads", "erasures", "end"], "marks")
     ended = target.weir("import", path)
     expect_equal(ended.stderr, "weir: 4 events imported, 0 were there already\n", "last words")
     expect_copied(exported, target)
@@ -283,7 +284,7 @@ def what_cannot_be_right_is_refused(folder):
         ended = server.weir(*arguments, status=FAILED)
         expect(words in ended.stderr, f"{arguments} is refused", ended)
     with open(other, "w", encoding="utf-8") as file:
-        file.writelines(lines[:3])
+        file.writelines(lines[:4])
     ended = target.weir("import", other, status=FAILED)
     expect("not complete" in ended.stderr, "the missing end is noticed", ended)
     expect_equal(len(target.events()), 1, "events that were there are imported")
@@ -291,7 +292,7 @@ def what_cannot_be_right_is_refused(folder):
         file.writelines([*lines, lines[0].replace("-", "+"), *lines[1:]])
     for options in ((), ("--data-dir", os.path.join(folder, "new"))):
         ended = target.weir("import", other, *options, status=FAILED)
-        expect("line 5: the export of another cluster" in ended.stderr, "joined files", ended)
+        expect("line 6: the export of another cluster" in ended.stderr, "joined files", ended)
     for command in ("export", "import"):
         expect("missing file" in run_weir(command, status=2).stderr, "usage")
     for server in (source, target):
@@ -368,7 +369,7 @@ def an_import_stops_if_it_reconnects_with_other_rights(folder):
     os.mkfifo(pipe)
     with open(pipe, "r+b", buffering=0) as feed:
         importer = target.weir_start("import", pipe, env=shop)
-        feed.write(lines[0] + lines[-2])
+        feed.write(lines[0] + NO_ERASURES + lines[-2])
         wait_until(lambda: len(target.events()) == 2, "the event of /a")
         target.weir("access", "change", "shop", "--produce", "**", "--consume", "**")
         target.restart()

@@ -9,6 +9,7 @@ import signal
 import struct
 import subprocess
 
+from harness.archives import NO_ERASURES
 from harness.cluster import Cluster
 from harness.released import extract
 from harness.weir_test import ENVIRONMENT, SERVER, Server, expect, expect_equal, main, run_weir
@@ -154,7 +155,7 @@ def begin_import(server, text=THREE):
     """Starts an import that stores the first event, and returns a function that feeds the rest."""
     lines = text.encode().splitlines(keepends=True)
     process = server.weir_start("import", "-", stdin=subprocess.PIPE)
-    process.popen.stdin.write(b"".join(lines[:2]))
+    process.popen.stdin.write(lines[0] + NO_ERASURES + lines[1])
 
     def finish():
         process.popen.stdin.write(b"".join(lines[2:]))

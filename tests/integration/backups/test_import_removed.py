@@ -5,11 +5,12 @@ import json
 import os
 import subprocess
 
+from harness.archives import NO_ERASURES
 from harness.cluster import Cluster
 from harness.http_requests import ask
 from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 
-FAILED, USAGE, CONFLICT = 1, 2, 10
+FAILED, USAGE, NOT_FOUND, CONFLICT = 1, 2, 5, 10
 RECORDS = ("-n", "/$weir/imports")
 
 
@@ -110,7 +111,8 @@ def a_killed_import_has_recorded_its_events(folder):
     target = Server(folder)
     text = exported(A, B)
     killed = target.weir_start("import", "-", stdin=subprocess.PIPE)
-    killed.popen.stdin.write("".join(text.splitlines(keepends=True)[:2]).encode())
+    lines = text.encode().splitlines(keepends=True)
+    killed.popen.stdin.write(lines[0] + NO_ERASURES + lines[1])
     # A claim has five numbers, and the list of one event has four.
     wait_until(lambda: any(len(r["data"].split()) == 4 for r in target.events(*RECORDS)), "a list")
     killed.kill()
@@ -127,30 +129,50 @@ def bearer(token):
     return {"Authorization": f"Bearer {token['WEIR_TOKEN']}"}
 
 
+def importer(server, name, *produce):
+    rights = [word for right in produce for word in ("--produce", right)]
+    return token_for(server, name, *rights, "--consume", "**")
+
+
 @test
-def a_token_cannot_make_other_imports_skip_events(folder):
+def erased_events_stay_erased_for_a_new_token(folder):
     target = Server(folder)
-    rights = ("--produce", "**", "--consume", "**")
-    first, second = (token_for(target, name, *rights) for name in ("first", "second"))
-    imported(target, exported(("1.1", "/a", "placeholder")), env=first)
+    text = exported(A, ("2.1", "/c/42/.draft", "draft"))
+    imported(target, text, env=importer(target, "old", "/a", "/c/**"))
     remove(target, "/a")
-    expect("1 removed" in imported(target, exported(A), env=first), "its own record is ignored")
-    for other in (second, None):
-        imported(target, exported(A), env=other)
-        expect_equal(data_of(target), ["a"])
-        remove(target, "/a")
-    third = token_for(target, "third", *rights)
-    expect("1 removed" in imported(target, exported(A), env=third), "a record without limits")
+    remove(target, "/c/42/.draft")
+    target.weir("access", "remove", "old")
+    narrow = token_for(target, "narrow", "--produce", "/c/42/**", "--consume", "/c/42/**")
+    for env in (importer(target, "new", "**"), None):
+        expect("2 removed" in imported(target, text, env=env), "the old token's record is ignored")
+    said = imported(target, exported(("2.1", "/c/42/.draft", "draft")), env=narrow)
+    expect("1 removed" in said, "the record of wider rights is ignored", said)
+    expect_equal(data_of(target), [])
 
 
 @test
-def a_token_reads_no_records_of_other_tokens(folder):
+def a_token_cannot_make_imports_skip_events_beyond_its_rights(folder):
     target = Server(folder)
-    first, second = (token_for(target, n, "--produce", "/a", "--consume", "/a") for n in "ab")
+    first = importer(target, "first", "/b", "/a/**")
+    imported(target, exported(("1.1", "/b", "placeholder")), env=first)
+    remove(target, "/b")
+    imported(target, exported(A), env=importer(target, "second", "/a"))
+    expect_equal(data_of(target), ["a"])
+    imported(target, exported(B))
+    remove(target, "/b")
+    third = importer(target, "third", "**")
+    expect("1 removed" in imported(target, exported(B), env=third), "a record without limits")
+
+
+@test
+def a_token_reads_no_records_of_unrelated_tokens(folder):
+    target = Server(folder)
+    first, second = (token_for(target, n[1], "--produce", n, "--consume", n) for n in ("/a", "/b"))
     hook = token_for(target, "hook", "--produce", "/a")
     imported(target, exported(A), env=first)
-    for selection in ((), ("--attr", "writer=a")):
-        target.weir("consume", *RECORDS, *selection, env=second, status=FAILED)
+    target.weir("consume", *RECORDS, "--attr", "writer=a", env=second, status=FAILED)
+    expect_equal(target.weir("consume", *RECORDS, env=second).lines, [], "records")
+    target.weir("get", target.events(*RECORDS)[0]["id"], env=second, status=NOT_FOUND)
     for token, count in ((first, 3), (second, 0)):  # a claim, its release, and a list
         own = target.weir("consume", *RECORDS, "--attr", "writer=*", "--output", "json", env=token)
         expect_equal(len(own.lines), count, "records")

@@ -8,6 +8,7 @@ import os
 from harness.weir_test import expect, expect_equal, wait_until
 
 LIMIT = 60  # seconds, for a machine that stalls
+NO_ERASURES = b'{"mark":"erasures","type":"none"}\n'  # a pipe with it is imported as it comes
 
 
 def keys(archive):
