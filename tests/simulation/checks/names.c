@@ -50,13 +50,18 @@ static bool components_match(const char *pattern, const char *name, int flags)
            (name_rest ? components_match(pattern, name_rest, flags) : !pattern_rest);
 }
 
+static bool is_everything(const char *pattern)
+{
+    return strcmp(pattern, "**") == 0 || strcmp(pattern, "/**/*") == 0;
+}
+
 static bool pattern_matches(const char *pattern, enum dot_rule dots, const char *name)
 {
     bool is_link = has_prefix(name, "/.links/");
     if (is_link && dots == DOTS_MATCHED_BUT_LINKS && !has_prefix(pattern, "/.links")) {
         return false;
     }
-    if (strcmp(pattern, "**") == 0 || strcmp(pattern, "/**/*") == 0) {
+    if (is_everything(pattern)) {
         return true;
     }
     return components_match(pattern, name, dots == DOTS_SKIPPED || is_link ? FNM_PERIOD : 0);
@@ -76,6 +81,14 @@ uint32_t names_matching(const struct filter_entry *entry)
         names |= (uint32_t)is_match << i;
     }
     return names;
+}
+
+bool entry_depends_on_dots(const struct filter_entry *entry)
+{
+    char text[TEXT_LENGTH_MAX + 1];
+    copy_text(entry->text, text);
+    return !entry->is_exact && strpbrk(text, "*?[") && !is_everything(text) &&
+           !has_prefix(text, "/.links/");
 }
 
 uint32_t names_of_notice(struct bytes pattern)

@@ -40,13 +40,6 @@ uint32_t wanted_names(const struct wanted *wanted)
     return names;
 }
 
-bool wanted_depends_on_dots(const struct wanted *wanted)
-{
-    struct wanted other = *wanted;
-    wanted_set_dots(&other, wanted->dots == DOTS_SKIPPED ? DOTS_MATCHED : DOTS_SKIPPED);
-    return wanted_names(&other) != wanted_names(wanted);
-}
-
 static void choose_conditions(struct wanted *wanted, struct random *random, uint64_t now_ms)
 {
     static const char VALUES[] = "abcde";
@@ -99,7 +92,7 @@ void wanted_describe(const struct wanted *wanted, char *text, size_t length)
         at += (size_t)snprintf(text + at, length - at, "%s%.*s", i > 0 ? " or " : "",
                                (int)entry.length, (const char *)entry.data);
     }
-    if (wanted_depends_on_dots(wanted) && at < length) {
+    if (wanted->entries_count > 0 && at < length) {
         at += (size_t)snprintf(text + at, length - at, ", %s leading dots",
                                wanted->dots == DOTS_SKIPPED ? "without" : "with");
     }

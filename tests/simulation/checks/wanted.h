@@ -29,8 +29,6 @@ void wanted_choose(struct wanted *wanted, struct random *random, bool may_have_c
                    uint64_t now_ms);
 
 void wanted_set_dots(struct wanted *wanted, enum dot_rule dots);
-// Whether the two rules of a reader select different names of the history.
-bool wanted_depends_on_dots(const struct wanted *wanted);
 // Returns a bit for each name.
 uint32_t wanted_names(const struct wanted *wanted);
 

@@ -23,7 +23,7 @@ struct gateway_read {
     enum read_form form;
     bool has_started;     // the client has got SUBSCRIBED
     bool has_end;         // the answer has had its last line
-    bool depends_on_dots; // the two rules select different names, so each cursor must state one
+    bool depends_on_dots; // so each cursor must state the rule
     bool has_dots;        // the rule is settled
     enum dot_rule dots;
     int64_t asked_ns;

@@ -134,12 +134,10 @@ static void ask_forwards(struct http_gateway *gateway)
 static void begin_dots(struct gateway_read *read, const struct request_subscribe *subscribe)
 {
     for (uint32_t i = 0; i < subscribe->entries_count; i++) {
-        struct filter_entry skipping = subscribe->entries[i];
-        struct filter_entry matching = skipping;
-        skipping.dots = DOTS_SKIPPED;
-        matching.dots = DOTS_MATCHED;
-        read->depends_on_dots |= names_matching(&skipping) != names_matching(&matching);
-        read->dots = skipping.is_exact ? read->dots : subscribe->entries[i].dots;
+        if (entry_depends_on_dots(&subscribe->entries[i])) {
+            read->depends_on_dots = true;
+            read->dots = subscribe->entries[i].dots;
+        }
     }
     read->has_dots = subscribe->start == START_AT_CURSOR;
 }
