@@ -185,6 +185,7 @@ static int fill(struct standing *standing, const struct weir_subscribe_options *
     request->number_min = options->number_min;
     request->before_id =
         (struct event_id){.counter = options->before_id.counter, .actor = options->before_id.actor};
+    request->before_time_ms = options->before_time_ms;
     request->is_latest = options->is_latest;
     request->safe_point_events =
         options->safe_point_events < UINT32_MAX ? (uint32_t)options->safe_point_events : UINT32_MAX;

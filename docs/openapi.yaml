@@ -77,8 +77,10 @@ paths:
           schema: {type: boolean}
         - name: until
           in: query
-          description: End with this event. The id need not exist. Not with follow.
-          schema: {$ref: "#/components/schemas/Id"}
+          description: >-
+            End before this time, written as for since, or with this event. The id need not exist.
+            Not with follow.
+          schema: {type: string, examples: [today, "2026-11-21T10:00:00Z", "1042.1"]}
         - name: before
           in: query
           description: >-

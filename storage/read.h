@@ -120,6 +120,7 @@ enum read_start_kind {
     START_AFTER_ID, // everything up to and including `id`
     START_FROM_ID,  // everything before `id`
     START_TIME,     // everything before `time_ms`
+    START_END_TIME, // each strand up to its last event before `time_ms`: an end, not a start
     START_STABLE,   // as START_AFTER_ID, but lowers `id` until no produce is cut in two
 };
 

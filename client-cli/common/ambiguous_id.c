@@ -2,6 +2,8 @@
 
 #include "client-cli/common/ambiguous_id.h"
 
+#include <string.h>
+
 #include "client-cli/common/read_start.h"
 #include "proto/text/moment.h"
 
@@ -26,8 +28,10 @@ int ambiguous_id_check(const struct cli *cli, const char *option, const char *te
     }
     char digits[EVENT_ID_TEXT_LENGTH + 1];
     event_id_format(id, digits);
-    cli_say("%s: '%s' looks like a time, but %s takes an id, and this node has no events of "
-            "actor %u. To start at a time, use --since 2026-11-21; for the id, write %s",
-            option, text, option, id.actor, digits);
+    bool is_until = strcmp(option, "--until") == 0;
+    cli_say("%s: '%s' looks like a time, but is read as an id, and this node has no events of "
+            "actor %u. To %s at a time, use %s 2026-11-21; for the id, write %s",
+            option, text, id.actor, is_until ? "end" : "start", is_until ? option : "--since",
+            digits);
     return STATUS_USAGE;
 }

@@ -24,6 +24,6 @@ int read_options_await(struct read_options *options, const struct cli *cli, stru
 // that waits for that cursor sees them on any node. Returns as read_options_await.
 int read_options_raise(struct read_options *options, const struct weir_result *result);
 
-// Parses the id of --before or --until, or ends the program with a usage error.
+// Parses the id of --before, or ends the program with a usage error.
 struct weir_id read_options_end_id(const char *text, const char *option,
                                    struct option_parser *parser);

@@ -19,6 +19,7 @@
 #include "proto/model/events/event_id.h"
 #include "proto/model/reading/glob.h"
 #include "proto/model/reading/opaque_cursor.h"
+#include "proto/text/moment.h"
 #include "proto/text/parse.h"
 
 enum { ATTRIBUTES_MATCHED_MAX = 16 };    // what libweir takes
@@ -166,11 +167,18 @@ static void set_parent(void *input, const char *text, struct option_parser *pars
 
 static void set_until(struct options *options, struct option_parser *parser)
 {
-    struct weir_id until = read_options_end_id(options->until_text, "--until", parser);
-    struct event_id before =
-        event_id_successor((struct event_id){.counter = until.counter, .actor = until.actor});
-    options->consumer.subscribe.before_id =
-        (struct weir_id){.counter = before.counter, .actor = before.actor};
+    struct weir_subscribe_options *subscribe = &options->consumer.subscribe;
+    const char *text = options->until_text;
+    struct event_id until;
+    if (event_id_parse(bytes_of_text(text), &until, NULL) == 0) {
+        struct event_id before = event_id_successor(until);
+        subscribe->before_id = (struct weir_id){.counter = before.counter, .actor = before.actor};
+    } else if (moment_parse(text, moment_now_ms(), &subscribe->before_time_ms)) {
+        subscribe->before_time_ms += subscribe->before_time_ms == 0; // 0 would mean no bound
+    } else {
+        option_refuse(
+            parser, "--until: '%s' is not an event ID or a time: use 1042.1, " MOMENT_FORMS, text);
+    }
 }
 
 // Numbers count within one namespace, so the only pattern must be a name.
@@ -448,7 +456,8 @@ static const struct option_row rows[] = {
     {"limit", 'l', "N", NULL, "Stop after N events",
      AS_NUMBER(struct options, consumer.subscribe.limit, 1, INT64_MAX), .label = "-l",
      .is_usual = true},
-    {"until", 0, "ID", NULL, "Stop after this event; the ID need not exist",
+    {"until", 0, "TIME|ID", NULL,
+     "Stop before this time, written as for --since, or after this event; the ID need not exist",
      AS_TEXT(struct options, until_text)},
     {"until-final", 0, NULL, NULL,
      "Follow, and stop after the first event with the attribute final=true. Any other end is a "
@@ -549,6 +558,7 @@ static const struct syntax consume_syntax = {
                  "weir consume --follow --from end -o json | jq .data",
                  "weir consume --follow --cursor-file ~/food.cursor -n '/food/*/bacon'",
                  "weir consume --latest --tail -n '/config/**'",
+                 "weir consume --since yesterday --until today",
                  "weir consume --from 1000.1 --until 1042.1",
                  "weir consume -n /accounts/7 --from-number 2 --linearizable",
                  "weir consume -n /accounts/7 --backwards --limit 10",

@@ -534,7 +534,7 @@ static void say_nothing_printed(const struct consumer *consumer)
         !isatty(STDERR_FILENO)) {
         return;
     }
-    if (subscribe->before_id.counter > 0) {
+    if (subscribe->before_id.counter > 0 || subscribe->before_time_ms > 0) {
         cli_remark(consumer->cli, "no events in this range%s",
                    subscribe->patterns_count > 0 ? " match" : "");
     } else if (subscribe->patterns_count == 1) {
@@ -562,6 +562,9 @@ static enum step on_end(struct consumer *consumer, const struct weir_end *end)
     if (step == STEP_ON && end->reason == WEIR_END_ERROR) {
         progress_clear(&consumer->progress);
         gone_say_error(end->text);
+        if (end->err == WEIR_ERR_UNSUPPORTED && consumer->options->subscribe.before_time_ms > 0) {
+            cli_say("to end a read at a time, upgrade the node; or give --until an ID");
+        }
         return done(consumer, cli_status(end->err));
     }
     if (step == STEP_ON && consumer->printed == 0 && !remark_on_plain(consumer)) {

@@ -89,6 +89,8 @@ struct weir_subscribe_options {
     // `attributes`.
     const struct weir_attribute *any_attributes;
     size_t any_attributes_count;
+    // UTC; ends with each actor's last event before this time. 0: no bound. Needs a `stop`.
+    uint64_t before_time_ms;
 };
 
 // Events of these names, up to this cursor, were removed or lost.

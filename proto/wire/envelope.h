@@ -40,6 +40,7 @@ enum subscribe_option {
     OPTION_RETRY_DELAY_MAX_MS = 26,
     OPTION_SAFE_POINTS = 27,
     OPTION_ATTRIBUTES_ANY = 28,
+    OPTION_BEFORE_TIME = 29,
 };
 
 // The kind of a NACK that parks.

@@ -163,6 +163,9 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
             unpack_fail(unpack, ERR_INVALID, "the id to stop before", "is zero");
         }
         return;
+    case OPTION_BEFORE_TIME:
+        subscribe->before_time_ms = unpack_uint(unpack, UINT64_MAX, "the time to stop before");
+        return;
     case OPTION_IN_FLIGHT:
     case OPTION_CREATE:
     case OPTION_KEY:
@@ -185,7 +188,7 @@ static void unpack_subscribe_option(struct unpack *unpack, enum subscribe_option
 static bool unpack_option_key(struct unpack *unpack, uint32_t *seen, enum subscribe_option *out)
 {
     uint64_t option = unpack_uint(unpack, UINT64_MAX, "an option's key");
-    if (option < OPTION_FILTER || option > OPTION_ATTRIBUTES_ANY) {
+    if (option < OPTION_FILTER || option > OPTION_BEFORE_TIME) {
         unknown_option(unpack); // unless it failed before
     } else if (*seen & 1u << option) {
         unpack_fail(unpack, ERR_INVALID, "an option", "is given twice");
@@ -404,6 +407,7 @@ static bool unpack_definition_option(struct unpack *unpack, enum subscribe_optio
     case OPTION_NUMBER_MIN:
     case OPTION_LATEST:
     case OPTION_SAFE_POINTS:
+    case OPTION_BEFORE_TIME:
     case OPTION_BEFORE:
     case OPTION_IN_FLIGHT:
     case OPTION_CREATE:

@@ -105,13 +105,14 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
 {
     uint32_t any_count =
         attribute_matches_count_any(subscribe->attributes, subscribe->attributes_count);
-    uint32_t count =
-        (subscribe->entries_count > 0) + (subscribe->start != START_BEGINNING) +
-        (subscribe->end != END_NEVER) + (subscribe->limit > 0) + (subscribe->credit_bytes > 0) +
-        (subscribe->heartbeat_ms > 0) + subscribe->is_stable_order + subscribe->wants_marks +
-        (subscribe->attributes_count > any_count) + (any_count > 0) +
-        (subscribe->timestamp_min_ms > 0) + (subscribe->number_min > 0) + subscribe->is_latest +
-        !event_id_is_none(subscribe->before_id) + (subscribe->safe_point_events > 0);
+    uint32_t count = (subscribe->entries_count > 0) + (subscribe->start != START_BEGINNING) +
+                     (subscribe->end != END_NEVER) + (subscribe->limit > 0) +
+                     (subscribe->credit_bytes > 0) + (subscribe->heartbeat_ms > 0) +
+                     subscribe->is_stable_order + subscribe->wants_marks +
+                     (subscribe->attributes_count > any_count) + (any_count > 0) +
+                     (subscribe->timestamp_min_ms > 0) + (subscribe->number_min > 0) +
+                     subscribe->is_latest + !event_id_is_none(subscribe->before_id) +
+                     (subscribe->safe_point_events > 0) + (subscribe->before_time_ms > 0);
     pack_map(pack, count);
     if (subscribe->entries_count > 0) {
         pack_uint(pack, OPTION_FILTER);
@@ -152,6 +153,7 @@ static void pack_options(struct pack *pack, const struct request_subscribe *subs
         pack_uint(pack, OPTION_ATTRIBUTES_ANY);
         pack_attributes(pack, subscribe->attributes, subscribe->attributes_count, true);
     }
+    pack_number_option(pack, OPTION_BEFORE_TIME, subscribe->before_time_ms);
 }
 
 static void pack_produce_head(struct pack *pack, const struct request *request, struct buffer *out,

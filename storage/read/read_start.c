@@ -74,9 +74,99 @@ static int entry_before_time(struct disk_iterator *strands, uint16_t actor, uint
     return 0;
 }
 
-static int vector_before_time(struct store *store, uint64_t time_ms,
+// The search for a strand's last event before a time, among the chunks of a clock that was set
+// back.
+struct end_search {
+    struct store *store;
+    struct disk_iterator *strands;
+    uint16_t actor;
+    uint64_t time_ms;
+    uint64_t upper;
+};
+
+// Finds the chunk that holds the counter, or the last before it, which must exist. A hollow or
+// damaged chunk gets the strand's highest timestamp so far; reads and the scrub report the damage.
+static int find_timestamp(const struct end_search *search, uint64_t counter,
+                          struct chunk_place *place_out, uint64_t *timestamp_ms_out)
+{
+    int result = strand_find(search->strands, search->actor, counter, place_out);
+    if (result != 0) {
+        return result < 0 ? result : ERR_CORRUPT;
+    }
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    struct buffer chunk = {0};
+    struct chunk_header header;
+    event_id_encode_key((struct event_id){place_out->first, search->actor}, key);
+    result = disk_get(search->store->log, LOG_CHUNKS, bytes_of(key, sizeof key), &chunk);
+    bool is_sound = result == 0 &&
+                    chunk_is_sound(search->actor, place_out->first, buffer_bytes(&chunk), &header);
+    *timestamp_ms_out = is_sound ? header.timestamp_ms : place_out->record.timestamp_ms_max;
+    buffer_deinit(&chunk);
+    return result < 0 && result != ERR_CORRUPT ? result : 0;
+}
+
+// Bisects the chunks that have the same highest timestamp as `behind`, whose own is lower. They
+// begin with that highest timestamp, fall, and rise again. `low` is before a chunk.
+static int search_setback(const struct end_search *search, const struct chunk_place *behind,
+                          uint64_t low, uint64_t *entry_io)
+{
+    const uint64_t highest_ms = behind->record.timestamp_ms_max;
+    uint64_t high = search->upper;
+    while (low < high) {
+        const uint64_t middle = low + (high - low + 1) / 2;
+        struct chunk_place place;
+        uint64_t timestamp_ms;
+        int err = find_timestamp(search, middle, &place, &timestamp_ms);
+        if (err != 0) {
+            return err;
+        }
+        const bool is_before = timestamp_ms < search->time_ms;
+        if (is_before) {
+            *entry_io = place.record.last < search->upper ? place.record.last : search->upper;
+        }
+        bool precedes_fall =
+            place.first < behind->first &&
+            (timestamp_ms == highest_ms || place.record.timestamp_ms_max < highest_ms);
+        if (is_before || precedes_fall) {
+            low = place.record.last > middle ? place.record.last : middle;
+        } else {
+            high = place.first - 1;
+        }
+    }
+    return 0;
+}
+
+// Raises the result of entry_before_time over the events that follow a clock's step back to before
+// the time. No record marks such a step, so this probes the rest of the strand, from its end and at
+// shrinking distances. It finds each setback that lasts for a seventh of its distance, in counters.
+static int pass_setbacks(const struct end_search *search, uint64_t *entry_io)
+{
+    struct chunk_place place;
+    const uint64_t entry = *entry_io;
+    int result = strand_find_from(search->strands, search->actor, entry + 1, &place);
+    if (result != 0) {
+        return result == STRAND_NONE ? 0 : result;
+    }
+    const uint64_t first = place.first;
+    for (uint64_t counter = search->upper; counter >= first && *entry_io == entry;) {
+        uint64_t timestamp_ms;
+        int err = find_timestamp(search, counter, &place, &timestamp_ms);
+        if (err == 0 && timestamp_ms < place.record.timestamp_ms_max) {
+            err = search_setback(search, &place, first - 1, entry_io);
+        }
+        if (err != 0) {
+            return err;
+        }
+        counter -= (counter - first) / 8;
+        counter = counter < place.first ? counter : place.first - 1;
+    }
+    return 0;
+}
+
+static int vector_before_time(struct store *store, const struct read_start *start,
                               const struct version_vector *upper, struct version_vector *out)
 {
+    const uint64_t time_ms = start->time_ms;
     struct disk_iterator *strands;
     int result = disk_iterator_open(store->log, LOG_STRANDS, DISK_READ_POINT, &strands);
     if (result != 0) {
@@ -87,6 +177,11 @@ static int vector_before_time(struct store *store, uint64_t time_ms,
         const struct version_entry *entry = &upper->entries[i];
         uint64_t counter;
         result = entry_before_time(strands, entry->actor, time_ms, entry->counter, &counter);
+        if (result == 0 && start->kind == START_END_TIME) {
+            const struct end_search search = {store, strands, entry->actor, time_ms,
+                                              entry->counter};
+            result = pass_setbacks(&search, &counter);
+        }
         if (result == 0) {
             result = version_vector_set(out, entry->actor, counter);
         }
@@ -104,7 +199,8 @@ int read_step_start(struct store *store, struct read *read)
     case START_FROM_ID:
         return vector_up_to(store, read->start.id, true, &read->upper, &read->vector);
     case START_TIME:
-        return vector_before_time(store, read->start.time_ms, &read->upper, &read->vector);
+    case START_END_TIME:
+        return vector_before_time(store, &read->start, &read->upper, &read->vector);
     case START_STABLE:
         return read_step_stable(store, read);
     }

@@ -229,6 +229,7 @@ unit_tests += {
       'log_cut',
       'log_tags',
       'log_damage',
+      'log_end_time',
       'log_failing_reads',
       'log_holes',
       'log_read',

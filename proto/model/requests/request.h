@@ -191,6 +191,7 @@ struct request_subscribe {
         number_min; // only numbered events from this number on, of one namespace; 0: all events
     bool is_latest; // skips events whose namespace has a matching event with a higher id
     struct event_id before_id;  // only events with a lower id; needs an end; none: no bound
+    uint64_t before_time_ms;    // ends each strand with its last event before this; 0: no bound
     struct bytes accounted;     // as it came with `start_cursor` (accounted.h); may be empty
     uint32_t safe_point_events; // a MARK_SAFE after about so many events; 0: none
 };

@@ -86,12 +86,13 @@ int http_ambiguous_id_check(struct http *http, const char *name, struct bytes te
         return 0;
     }
     event_id_format(id, digits);
+    bool is_until = strcmp(name, "until") == 0;
     return http_answer_problem(
         http, &HTTP_BAD_PARAMETER,
-        "%s: '%.*s' looks like a time, but %s takes an id, and this node "
-        "has no events of actor %u. To start at a time, use since=2026-11-21; for the id, "
-        "write %s",
-        name, (int)text.length, (const char *)text.data, name, id.actor, digits);
+        "%s: '%.*s' looks like a time, but is read as an id, and this node "
+        "has no events of actor %u. To %s at a time, use %s=2026-11-21; for the id, write %s",
+        name, (int)text.length, (const char *)text.data, id.actor, is_until ? "end" : "start",
+        is_until ? name : "since", digits);
 }
 
 static int refuse_value(struct http *http, const struct http_parameter *parameter, const char *what)
@@ -183,19 +184,20 @@ int http_duration_read(struct http *http, struct http_target *target, const char
     return refuse_value(http, parameter, what);
 }
 
+bool http_is_moment(const struct http *http, struct bytes value, uint64_t *ms_out)
+{
+    char text[VALUE_LENGTH_MAX + 1];
+    return moment_parse(text_of(value, text), service_wall_ms(http->config.service), ms_out);
+}
+
 int http_moment_read(struct http *http, struct http_target *target, const char *name,
                      uint64_t *ms_out)
 {
-    char text[VALUE_LENGTH_MAX + 1];
     const struct http_parameter *parameter = http_parameter_find(target, name);
-    if (parameter == NULL || moment_parse(text_of(parameter->value, text),
-                                          service_wall_ms(http->config.service), ms_out)) {
+    if (parameter == NULL || http_is_moment(http, parameter->value, ms_out)) {
         return 0;
     }
-    return http_answer_problem(http, &HTTP_BAD_PARAMETER,
-                               "%s: it is a time like 10m (ago), yesterday, 2026-11-21 or "
-                               "2026-11-21T10:00:00Z; write + as %%2B",
-                               name);
+    return http_answer_problem(http, &HTTP_BAD_PARAMETER, "%s: it is %s", name, HTTP_MOMENT_FORMS);
 }
 
 int http_size_read(struct http *http, struct http_target *target, const char *name,

@@ -47,6 +47,9 @@ int http_number_read(struct http *http, struct http_target *target, const char *
                      uint64_t max, uint64_t *out) MUST_CHECK;
 int http_duration_read(struct http *http, struct http_target *target, const char *name,
                        uint64_t min_ms, uint64_t max_ms, uint64_t *ms_out) MUST_CHECK;
+#define HTTP_MOMENT_FORMS                                                                          \
+    "a time like 10m (ago), yesterday, 2026-11-21 or 2026-11-21T10:00:00Z; write + as %2B"
+bool http_is_moment(const struct http *http, struct bytes value, uint64_t *ms_out);
 int http_moment_read(struct http *http, struct http_target *target, const char *name,
                      uint64_t *ms_out) MUST_CHECK;
 int http_size_read(struct http *http, struct http_target *target, const char *name,

@@ -280,37 +280,47 @@ int http_read_start(struct http *http, struct http_target *target, struct buffer
     return err;
 }
 
-static int read_bound(struct reading *reading, const char *name, struct event_id *id_out)
+static int read_before(struct reading *reading)
 {
-    const struct http_parameter *bound = http_parameter_find(reading->target, name);
-    int err = bound != NULL ? http_ambiguous_id_check(reading->http, name, bound->value) : 0;
-    return err != 0 ? err : read_id(reading, name, id_out);
+    const struct http_parameter *bound = http_parameter_find(reading->target, "before");
+    int err = bound != NULL ? http_ambiguous_id_check(reading->http, "before", bound->value) : 0;
+    return err != 0 ? err : read_id(reading, "before", &reading->subscribe->before_id);
 }
 
-// Reads `before` and `until`. The service only knows the exclusive bound.
-static int read_end_id(struct reading *reading)
+// Reads `before` and `until`. The service only knows exclusive bounds.
+static int read_end(struct reading *reading)
 {
-    struct event_id *before = &reading->subscribe->before_id;
-    struct event_id until = {0};
-    int err = read_bound(reading, "before", before);
-    if (err != 0) {
-        return err;
-    }
-    err = read_bound(reading, "until", &until);
-    if (err != 0 || (event_id_is_none(*before) && event_id_is_none(until))) {
+    struct request_subscribe *subscribe = reading->subscribe;
+    const struct http_parameter *until = http_parameter_find(reading->target, "until");
+    int err = read_before(reading);
+    bool has_before = !event_id_is_none(subscribe->before_id);
+    if (err != 0 || (!has_before && until == NULL)) {
         return err;
     }
     if (reading->options.is_followed) {
         return refuse_read(reading, "follow: it cannot be combined with before or until");
     }
-    if (event_id_is_none(until)) {
+    if (until == NULL) {
         return 0;
     }
-    if (!event_id_is_none(*before)) {
+    if (has_before) {
         return refuse_read(reading, "before and until both say where to end: use one of them");
     }
-    *before = event_id_successor(until);
+    struct event_id id;
+    if (event_id_parse(until->value, &id, NULL) == 0) {
+        subscribe->before_id = event_id_successor(id);
+        return http_ambiguous_id_check(reading->http, "until", until->value);
+    }
+    if (!http_is_moment(reading->http, until->value, &subscribe->before_time_ms)) {
+        return refuse_read(reading, "until: it is an event's id, or " HTTP_MOMENT_FORMS);
+    }
+    subscribe->before_time_ms += subscribe->before_time_ms == 0; // 0 would mean no bound
     return 0;
+}
+
+static bool has_end_bound(const struct request_subscribe *subscribe)
+{
+    return !event_id_is_none(subscribe->before_id) || subscribe->before_time_ms > 0;
 }
 
 static int read_latest(struct reading *reading)
@@ -386,7 +396,7 @@ static int read_until_final(struct reading *reading)
     if (err != 0 || !options->ends_at_final) {
         return err;
     }
-    if (options->limit > 0 || !event_id_is_none(subscribe->before_id) || subscribe->is_latest ||
+    if (options->limit > 0 || has_end_bound(subscribe) || subscribe->is_latest ||
         reading->is_backwards) {
         return refuse_read(
             reading,
@@ -448,7 +458,7 @@ static struct bytes whole_blob(const struct reading *reading)
     const struct request_subscribe *subscribe = reading->subscribe;
     bool is_range = subscribe->start != START_BEGINNING || subscribe->number_min > 0 ||
                     reading->options.limit > 0 || reading->options.ends_at_final ||
-                    !event_id_is_none(subscribe->before_id);
+                    has_end_bound(subscribe);
     bool is_filtered =
         subscribe->is_latest || subscribe->attributes_count > 0 || subscribe->timestamp_min_ms > 0;
     if (is_range || is_filtered || subscribe->entries_count != 1) {
@@ -512,7 +522,7 @@ static int read_request(struct reading *reading, struct http_request *asked)
     subscribe->end = options->is_followed ? END_NEVER : END_NOW;
     err = err != 0 ? err : read_on_restore(reading);
     err = err != 0 ? err : read_start(reading);
-    err = err != 0 ? err : read_end_id(reading);
+    err = err != 0 ? err : read_end(reading);
     err = err != 0 ? err : read_latest(reading);
     err = err != 0 ? err : read_last_event_id(reading, find_last_event_id(target, &asked->head));
     err = err != 0 ? err : read_until_final(reading);

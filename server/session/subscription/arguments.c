@@ -43,6 +43,9 @@ const char *subscribe_is_wrong(const struct session *session,
     if (has_before && subscribe->end == END_NEVER) {
         return "a subscription that stops before an id needs an end";
     }
+    if (subscribe->before_time_ms > 0 && subscribe->end == END_NEVER) {
+        return "a subscription that stops before a time needs an end";
+    }
     if (subscribe->is_latest && (subscribe->start == START_LAST || subscribe->is_stable_order)) {
         return "the latest events cannot be combined with the last N events or with stable order";
     }

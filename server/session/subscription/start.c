@@ -186,16 +186,9 @@ static int follow_feed(struct subscription *subscription)
     return feed_follow(&service->feed, reader, subscription->filter);
 }
 
-static void find_start(struct subscription *subscription)
+// `upper` is known.
+static void find_start_inside(struct subscription *subscription)
 {
-    struct service *service = subscription->session->service;
-    subscription->tails_version = service->tails_version;
-    store_port_cut_tails(service->port, &subscription->end.cursor);
-    if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
-        follow_feed(subscription) || end_before_id(subscription)) {
-        subscription_fail(subscription, WIRE_BUSY, "out of memory");
-        return;
-    }
     switch (subscription->start.kind) {
     case START_AT_NUMBER:
         assert(false); // refused with the request
@@ -227,6 +220,48 @@ static void find_start(struct subscription *subscription)
         }
         find_last(subscription);
         return;
+    }
+}
+
+static void find_end_time(struct subscription *subscription)
+{
+    struct read *read = &subscription->read;
+    read_deinit(read);
+    read_init(read, READ_START);
+    read->start =
+        (struct read_start){.kind = START_END_TIME, .time_ms = subscription->end.before_time_ms};
+    if (subscription_bound_upper(subscription) ||
+        version_vector_copy(&read->upper, &subscription->upper)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        subscription_launch(subscription);
+    }
+}
+
+static void end_time_found(struct subscription *subscription)
+{
+    subscription->end.kind = END_CURSOR;
+    subscription->end.before_time_ms = 0;
+    if (version_vector_copy(&subscription->end.cursor, &subscription->read.vector) ||
+        subscription_bound_upper(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else {
+        find_start_inside(subscription);
+    }
+}
+
+static void find_start(struct subscription *subscription)
+{
+    struct service *service = subscription->session->service;
+    subscription->tails_version = service->tails_version;
+    store_port_cut_tails(service->port, &subscription->end.cursor);
+    if (version_vector_copy(&subscription->upper, store_port_served(service->port)) ||
+        follow_feed(subscription) || end_before_id(subscription)) {
+        subscription_fail(subscription, WIRE_BUSY, "out of memory");
+    } else if (subscription->end.before_time_ms > 0) {
+        find_end_time(subscription);
+    } else {
+        find_start_inside(subscription);
     }
 }
 
@@ -281,6 +316,10 @@ void subscription_started(struct subscription *subscription)
     }
     if (read->result < 0) {
         subscription_fail(subscription, wire_error_of(read->result), read->reason.text);
+        return;
+    }
+    if (read->kind == READ_START && read->start.kind == START_END_TIME) {
+        end_time_found(subscription);
         return;
     }
     if (read->view.mode == VIEW_REPORTS_ONLY || subscription->numbers.check) {

@@ -48,6 +48,7 @@ struct subscription_end {
     enum end_kind kind;
     struct version_vector cursor;
     struct event_id before_id; // none: no bound
+    uint64_t before_time_ms;   // 0: no bound, or `cursor` has been lowered to it
 };
 
 // The result of one read step, kept until the client takes it.

@@ -26,7 +26,7 @@
 enum {
     PROGRESS_MS = 1000, // a mark after so long without a match, while there is something to read
     HEARTBEAT_MS_MIN = 10,
-    LATEST_CURSOR_WAIT_MS = 20000,
+    CURSOR_WAIT_MS = 20000,
     END_WAIT_MS_MAX = 4500, // below the timeouts of clients
 };
 
@@ -521,6 +521,7 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
         subscribe->attributes_count > 0 || subscribe->timestamp_min_ms > 0 || subscribe->is_latest;
     subscription->end.kind = subscribe->end;
     subscription->end.before_id = subscribe->before_id;
+    subscription->end.before_time_ms = subscribe->before_time_ms;
     subscription->options.limit = subscribe->limit;
     subscription->options.safe_point_events = subscribe->safe_point_events;
     subscription->options.names_nothing = subscribe->entries_count == 0;
@@ -543,6 +544,17 @@ static struct subscription *subscription_new(struct session *session, uint64_t i
     return subscription;
 }
 
+// The subscription begins only when the node has this cursor too. ERR_MEMORY.
+static int await_cursor(struct subscription *subscription, const struct request_after *after,
+                        const struct version_vector *cursor)
+{
+    if (after->timeout_ms == 0 && after->cursor.length == 0) {
+        subscription->waiter.deadline =
+            instant_add(subscription->session->service->now, duration_ms(CURSOR_WAIT_MS));
+    }
+    return version_vector_merge(&subscription->waiter.need, cursor);
+}
+
 // A node that lacks events of the start cursor would deliver older events of their namespaces, and
 // would never correct them. So it waits for that cursor first. ERR_MEMORY.
 static int prepare_latest(struct subscription *subscription, const struct request_after *after)
@@ -552,11 +564,7 @@ static int prepare_latest(struct subscription *subscription, const struct reques
     if (!subscription->latest) {
         return ERR_MEMORY;
     }
-    if (after->timeout_ms == 0 && after->cursor.length == 0) {
-        subscription->waiter.deadline =
-            instant_add(service->now, duration_ms(LATEST_CURSOR_WAIT_MS));
-    }
-    return version_vector_merge(&subscription->waiter.need, &subscription->cursor);
+    return await_cursor(subscription, after, &subscription->cursor);
 }
 
 // Takes filter, cursors and `after`, and lists it with the session.
@@ -593,6 +601,11 @@ static int subscription_fill(struct subscription *subscription,
         return reason_set(reason, err, TEXT_AFTER_INVALID);
     }
     if (subscribe->is_latest && prepare_latest(subscription, &subscribe->after)) {
+        return ERR_MEMORY;
+    }
+    // The node needs the timestamps of all events up to the end.
+    if (subscribe->before_time_ms > 0 && subscribe->end == END_CURSOR &&
+        await_cursor(subscription, &subscribe->after, &subscription->end.cursor)) {
         return ERR_MEMORY;
     }
     if (subscribe->heartbeat_ms > 0) {

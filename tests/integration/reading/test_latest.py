@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The latest event of each namespace, ranges that end at an id, and marks between the events."""
+"""The latest event of each namespace, ranges that end at an id or a time, and marks."""
 
 import json
 import os
@@ -9,6 +9,7 @@ from http.client import HTTPConnection, IncompleteRead
 
 from harness.cluster import Cluster
 from harness.http_requests import LINES, ask, post
+from harness.sick_node import adjustable_env, set_clock_offset
 from harness.weir_test import (
     CLI,
     ENVIRONMENT,
@@ -223,6 +224,42 @@ def ranges_end_at_an_id(folder):
 
 
 @test
+def ranges_end_before_a_time(folder: str) -> None:
+    server = Server(folder)
+    for i in range(6):
+        server.produce(f"/r/{i % 2}", str(i))
+    times = [event["timestamp"] for event in server.events()]
+    for options, wanted in (
+        ((), "0123"),
+        (("--since", times[2]), "23"),
+        (("--since", times[5]), ""),
+        (("--last", "1"), "3"),
+        (("--latest",), "23"),
+        (("--order", "stable", "-n", "/r/1"), "13"),
+    ):
+        expect_equal(data(server.events("--until", times[4], *options)), list(wanted), f"{options}")
+    for until, count in ("1h", 0), ("1970-01-01T00:00:00Z", 0), ("2999-01-01", 6):
+        expect_equal(len(server.events("--until", until)), count, f"events until {until}")
+        expect_equal(len(data(get(server, f"until={until}"))), count, f"over HTTP until {until}")
+    cursor = get(server, f"until={times[4]}")[-1]["cursor"]
+    expect_equal(data(get(server, f"from={cursor}")), ["4", "5"], "the events after the end")
+
+
+@test
+def a_time_ends_each_nodes_events_by_its_own_clock(folder: str) -> None:
+    with Cluster(folder, 2, start=False) as cluster:
+        cluster[2].env = {**cluster[2].env, **adjustable_env(folder)}
+        set_clock_offset(cluster[2].env, -30)
+        cluster.start()
+        for number in 1, 2, 1, 2:
+            cluster[number].produce("/a", str(number))
+            cluster.wait_equal()
+        until = cluster[1].events()[0]["timestamp"]
+        for node in cluster[1], cluster[2]:
+            expect_equal(data(node.events("--until", until)), ["2", "2"], "the events")
+
+
+@test
 def a_listing_that_lost_a_key_meanwhile_fails(folder):
     server = Server(folder)
     for part in range(4):
@@ -284,7 +321,8 @@ def options_that_do_not_fit_are_refused(folder):
         ("--latest --subscription s", "--subscription"),
         ("--until 1.1 --backwards -n /a", "--backwards"),
         ("--until 1.1 --tail", "--tail"),
-        ("--until yesterday", "not an event ID"),
+        ("--until soon", "not an event ID or a time"),
+        ("--until 1h --tail", "--tail"),
         ("--all-marks", "--output json"),
     ):
         result = server.weir("consume", *options.split(), status=USAGE)
@@ -295,7 +333,11 @@ def options_that_do_not_fit_are_refused(folder):
         "latest&order=stable",
         "backwards&latest",
         "follow&until=1.1",
+        "follow&until=1h",
         "before=1.1&until=1.1",
+        "before=1.1&until=1h",
+        "until=soon",
+        "until-final&until=1h",
         "before=x",
         "heartbeat=1ms",
         "heartbeat=1h",

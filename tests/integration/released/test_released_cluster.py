@@ -11,6 +11,7 @@ import threading
 
 from harness.cluster import Cluster, damage_tables, reads_all, secret_env
 from harness.data_files import contents
+from harness.http_requests import ask
 from harness.released import PREVIOUS, Programs, extract, produce_of_everything
 from harness.weir_test import CLI, SERVER, Failure, Process
 from harness.weir_test import expect, expect_equal, main, slow_test, wait_until
@@ -283,6 +284,15 @@ def an_old_node_refuses_a_tree_but_obeys_its_removal(folder: str) -> None:
         expect_equal(found, ["/c/420"], "texts in the old node's files")
         expect_equal(old.weir("timers", "list", "--output", "json").lines, [], "timers")
         cluster.check_same_events()
+
+
+@slow_test
+def an_old_node_refuses_a_read_that_ends_at_a_time(folder: str) -> None:
+    with cluster_of(folder, Programs().server) as cluster:
+        cluster[1].produce("/a", "new")
+        result = cluster[1].weir("consume", "--until", "1h", status=1)
+        expect(not result.stdout and "upgrade the node" in result.stderr, "no refusal", result)
+        ask(cluster[1], "GET", "/events?until=1h", status=400)
 
 
 @slow_test

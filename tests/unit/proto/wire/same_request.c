@@ -95,6 +95,7 @@ static void assert_same_subscribe(const struct request_subscribe *a,
     ck_assert_uint_eq(a->number_min, b->number_min);
     ck_assert_int_eq(a->is_latest, b->is_latest);
     ck_assert_int_eq(event_id_compare(a->before_id, b->before_id), 0);
+    ck_assert_uint_eq(a->before_time_ms, b->before_time_ms);
     assert_same_bytes(a->accounted, b->accounted);
 }
 

@@ -99,6 +99,7 @@ static void sample_subscribe(struct sample *sample, struct request_subscribe *su
     }
     subscribe->timestamp_min_ms = number(sample, 64);
     subscribe->number_min = number(sample, 64);
+    subscribe->before_time_ms = number(sample, 64);
     subscribe->is_latest = toss(sample);
     subscribe->accounted = bytes_up_to(sample, 40);
     subscribe->before_id = toss(sample)
