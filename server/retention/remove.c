@@ -45,6 +45,7 @@ struct removing {
     uint32_t seals_count;          // that the append repeats before the removal
     struct version_vector judged;  // by their timestamps: the next range begins after these events
     struct version_vector awaited; // by a removal by time: the events that linked members held
+    struct version_vector passed;  // the events that the count has got through
     bool is_counted;               // the count has met all events
     struct counted_events counted;
     struct row_lookup name_lookup;
@@ -69,6 +70,7 @@ static void removing_free(struct removing *removing)
     timers_removal_deinit(&removing->timers);
     version_vector_deinit(&removing->judged);
     version_vector_deinit(&removing->awaited);
+    version_vector_deinit(&removing->passed);
     version_vector_deinit(&removing->reached);
     counted_events_deinit(&removing->counted);
     free(removing);
@@ -484,7 +486,9 @@ static void count_step_done(struct retention_read *reading)
     struct removal_count *count = &removing->call->reply.removed.count;
     struct read *read = &reading->read;
     bool is_done = read->result == 0 && read->done;
-    if (counted_events_add(&removing->counted, read, count)) {
+    // A step that fails has raised `lower` too, but its events are dropped.
+    if (counted_events_add(&removing->counted, read, count) ||
+        (read->result == 0 && version_vector_copy(&removing->passed, &read->lower))) {
         refuse_without_memory(removing);
         return;
     }
@@ -496,7 +500,7 @@ static void count_step_done(struct retention_read *reading)
     count->is_at_least |=
         !is_done || !version_vector_includes(&read->upper, &removing->removal.position.vector);
     read_park(read); // its iterators would keep the erased bytes in the files
-    if (counted_events_describe(&removing->counted, is_done ? &read->upper : &read->lower,
+    if (counted_events_describe(&removing->counted, is_done ? &read->upper : &removing->passed,
                                 &removing->removal)) {
         refuse_without_memory(removing);
     } else {

@@ -185,6 +185,30 @@ START_TEST(a_damaged_deletion_does_not_bring_its_policy_back)
 }
 END_TEST
 
+// A read finds out only at the end of a step that a chunk is missing, and then drops that step.
+START_TEST(a_missing_chunk_does_not_hide_events_from_a_removal)
+{
+    keeper_cluster_open(2);
+    produce_to(0, "/a", 1, 3);
+    produce_to(1, "/b", 1, 1);
+    cluster_pass_ms(&cluster, 1000);
+    const struct event_id missing = remains_of(0, "/b").newest;
+    remove_namespace(0, "/c"); // the search for parked copies passes the chunk while it is there
+    cluster_part(&cluster, 0, 1, true);
+    cluster_lose_chunk(&cluster, 0, missing);
+    const struct request request = {.kind = REQUEST_REMOVE, .remove.name = bytes_of_text("/a")};
+    const struct retention_answer answer = ask(0, request);
+    ck_assert_msg(answer.error == 0, "%s", answer.text);
+    ck_assert(answer.count.is_at_least);
+
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 10000);
+    ck_assert_uint_eq(count_of(0, "/a"), 0);
+    ck_assert_uint_eq(count_of(1, "/a"), 0);
+    keeper_cluster_close();
+}
+END_TEST
+
 static uint32_t ask_about(unsigned index, enum subscriptions_request_kind which, const char *name)
 {
     struct request request = {.kind = REQUEST_SUBSCRIPTIONS};
@@ -392,6 +416,7 @@ int main(void)
     suite_add_loop(suite, a_dry_run_counts_the_events_that_the_policy_then_takes, 0, 6);
     suite_add(suite, a_member_that_was_away_does_not_enforce_a_deleted_policy);
     suite_add(suite, a_damaged_deletion_does_not_bring_its_policy_back);
+    suite_add(suite, a_missing_chunk_does_not_hide_events_from_a_removal);
     suite_add(suite, changes_after_a_seal_are_taken_back);
     suite_add(suite, a_full_node_frees_itself_at_once);
     suite_add(suite, a_removal_names_a_member_that_still_spares_its_events);
