@@ -46,9 +46,11 @@ static uint64_t read_bin_length(const uint8_t *front, size_t at)
                                : load_be32(front + at + 1);
 }
 
+// The check of formats needs to know when a slot was proposed, also if it has only a TERM.
 static bool is_of_voting(const struct world *world, uint8_t kind)
 {
-    return world->numbered_count > 0 && (kind == PEER_VOTING || kind == PEER_PROMISES);
+    return (world->numbered_count > 0 || world->options.upgrades) &&
+           (kind == PEER_VOTING || kind == PEER_PROMISES);
 }
 
 static bool may_have_removed(const struct world *world, uint8_t kind)
