@@ -223,7 +223,7 @@ int bookmark_delete(const char *name, struct weir *weir, struct reason *reason)
 }
 
 int bookmark_send_marker(const char *name, struct weir *weir, const struct patterns *patterns,
-                         uint64_t *ticket_out)
+                         uint64_t since_ms, uint64_t *ticket_out)
 {
     const struct bookmark marker = {.owner.kind = BOOKMARK_PROCESSOR,
                                     .patterns = patterns->texts,
@@ -231,6 +231,7 @@ int bookmark_send_marker(const char *name, struct weir *weir, const struct patte
     struct key key;
     struct weir_definition definition = define(&marker, &key);
     definition.start = WEIR_START_END;
+    definition.time_min_ms = since_ms;
     return weir_subscriptions_create(weir, name, &definition, NULL, ticket_out);
 }
 

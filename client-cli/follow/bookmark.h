@@ -63,8 +63,9 @@ int bookmark_delete(const char *name, struct weir *weir, struct reason *reason) 
 
 // These two only send a request, as libweir's functions do. A marker is a processor's bookmark that
 // follows nothing, and carries reports. The token must be allowed to consume its patterns.
+// `since_ms` becomes the definition's `time_min_ms`.
 int bookmark_send_marker(const char *name, struct weir *weir, const struct patterns *patterns,
-                         uint64_t *ticket_out) MUST_CHECK;
+                         uint64_t since_ms, uint64_t *ticket_out) MUST_CHECK;
 int bookmark_send_delete(const char *name, struct weir *weir, uint64_t *ticket_out) MUST_CHECK;
 
 // The remaining functions are for archives and backups, and do nothing if the name is NULL. They

@@ -27,7 +27,7 @@ void loss_marker_set(struct weir *weir, const struct connect_options *options)
     char name[MARKER_SIZE];
     snprintf(name, sizeof name, MARKER_FORMAT, options->name);
     uint64_t ticket = 0;
-    int err = bookmark_send_marker(name, weir, &options->patterns, &ticket);
+    int err = bookmark_send_marker(name, weir, &options->patterns, 0, &ticket);
     int create_err = await_answer(weir, err, ticket);
 
     // The report also succeeds if another process has created the marker.

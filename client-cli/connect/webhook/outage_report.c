@@ -2,19 +2,18 @@
 // bookmarks. So a bookmark exists for as long as the outage, and carries the reason. Each process
 // first deletes the bookmark that a killed one may have left; a living owner creates it again.
 //
-// A run with --once that gives up leaves the bookmark. Its reason also tells the next run for how
-// long 502 and 504 have lasted, because a worker's token may store nothing else.
+// A run with --once that gives up leaves the bookmark. Its earliest timestamp tells the next run
+// when the 502 and 504 answers began, because a worker's token may store nothing else.
 
 #include "client-cli/connect/webhook/outage_report.h"
 
 #include <stdio.h>
-#include <stdlib.h>
 
 #include "client-cli/common/answer.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/option_values.h"
 #include "client-cli/follow/bookmark.h"
-
-#define GATEWAY_TEXT "; 502 and 504 have lasted for "
+#include "client-cli/subscriptions/definition_found.h"
 
 enum {
     INTERVAL_MS = 2000,
@@ -25,23 +24,22 @@ enum {
 
 static void inherit_outage(const struct outage_report *report, struct webhook_pace *pace)
 {
+    const struct weir_definition *marker = definition_peek(report->weir, report->bookmark);
+    const uint64_t began_ms = marker ? marker->time_min_ms : 0;
+    if (began_ms == 0) {
+        return;
+    }
     const struct weir_result *result;
     const struct weir_follower *row;
     uint64_t ticket = 0;
     int err = weir_followers_show(report->weir, report->bookmark, NULL, &ticket);
     if (answer_await_success(report->weir, err, ticket, ANSWER_TIMEOUT_MS, &result, NULL) != 0 ||
-        weir_result_follower(result, &row) != 0 || row->reason.length == 0) {
+        weir_result_follower(result, &row) != 0 || row->heard_ago_ms == WEIR_FOLLOWER_UNKNOWN) {
         return;
     }
-    char reason[REASON_SIZE];
-    snprintf(reason, sizeof reason, "%.*s", (int)row->reason.length,
-             (const char *)row->reason.data);
-    const char *found = strstr(reason, GATEWAY_TEXT);
-    if (found) {
-        webhook_pace_inherit(pace, (uint32_t)strtoul(found + strlen(GATEWAY_TEXT), NULL, 10),
-                             row->heard_ago_ms == WEIR_FOLLOWER_UNKNOWN ? 0 : row->heard_ago_ms,
-                             clock_now());
-    }
+    const uint64_t ended_ms = moment_now_ms() - row->heard_ago_ms;
+    const uint64_t lasted_ms = ended_ms > began_ms ? ended_ms - began_ms : 0;
+    webhook_pace_inherit(pace, (uint32_t)(lasted_ms / 1000), row->heard_ago_ms, clock_now());
 }
 
 void outage_report_init(struct outage_report *report, struct weir *weir,
@@ -69,7 +67,7 @@ static int send_request(struct outage_report *report, const char *reason)
     }
     report->request = OUTAGE_CREATE;
     report->row = OUTAGE_ROW_POSSIBLE;
-    return bookmark_send_marker(report->bookmark, report->weir, &report->options->patterns,
+    return bookmark_send_marker(report->bookmark, report->weir, &report->options->patterns, 0,
                                 &report->ticket);
 }
 
@@ -108,14 +106,18 @@ static void leave_failure(const struct outage_report *report, const char *failur
 {
     struct weir *weir = report->weir;
     char reason[REASON_SIZE];
+    uint64_t began_ms = 0;
     if (gateway_s > 0) {
-        snprintf(reason, sizeof reason, "%s" GATEWAY_TEXT "%u s", failure, gateway_s);
+        snprintf(reason, sizeof reason, "%s; 502 and 504 have lasted for %u s", failure, gateway_s);
         failure = reason;
+        began_ms = moment_now_ms() - 1000 * (uint64_t)gateway_s;
     }
     uint64_t ticket = 0;
-    await_answer(weir,
-                 bookmark_send_marker(report->bookmark, weir, &report->options->patterns, &ticket),
-                 &ticket);
+    await_answer(weir, bookmark_send_delete(report->bookmark, weir, &ticket), &ticket);
+    await_answer(
+        weir,
+        bookmark_send_marker(report->bookmark, weir, &report->options->patterns, began_ms, &ticket),
+        &ticket);
     await_answer(weir,
                  weir_followers_report(weir, report->bookmark, failure, true, 0, NULL, &ticket),
                  &ticket);

@@ -7,13 +7,12 @@ import json
 import pathlib
 import re
 import threading
-import urllib.parse
-import urllib.request
 from collections.abc import Callable
 
 from harness import link_tools
 from harness.cluster import Cluster
 from harness.connectors import WAIT_SECONDS, Connector, once
+from harness.http_requests import ask, post
 from harness.slow_proxy import SlowProxy
 from harness.webhook_server import Answer, Request, Webhook
 from harness.weir_test import (
@@ -363,17 +362,20 @@ def a_single_run_that_gives_up_is_stuck_until_a_run_succeeds(folder: str) -> Non
 @test
 def the_day_of_gateway_errors_outlasts_a_single_run(folder: str) -> None:
     def pretend(seconds: int) -> None:
-        reason = urllib.parse.quote(f"HTTP status 502; 502 and 504 have lasted for {seconds} s")
-        url = f"http://127.0.0.1:{node.port}/followers/{OUTAGE}/report?ended=true&reason={reason}"
-        opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        opener.open(urllib.request.Request(url, method="POST"), timeout=WAIT_SECONDS).close()
+        key = ask(node, "GET", f"/subscriptions/{OUTAGE}").json()["group_key"]
+        node.weir("subscriptions", "delete", OUTAGE, "--yes")
+        options = ("-n", "/none", "--group-key", key, "--not-before", f"{seconds}s")
+        node.weir("subscriptions", "create", OUTAGE, *options)
+        post(node, f"/followers/{OUTAGE}/report?ended=true&reason=502", status=200)
 
     node = Server(folder)
     produce(node, ["bad"])
     with Selective((502, {})) as hook:
         once(node, *command(hook, *ONE_ATTEMPT), status=UNREACHABLE)
         pretend(80000)
-        once(node, *command(hook), status=UNREACHABLE)
+        for _ in range(2):
+            node.restart()  # it forgets the reason
+            once(node, *command(hook), status=UNREACHABLE)
         reason = str(followers(node)[OUTAGE][1])
         expect(re.search(r"lasted for 80\d\d\d s", reason) and not parked(node), "the sum", reason)
         pretend(86400)
