@@ -17,7 +17,7 @@ static void note_written(void *context, int err, const char *text)
 
 static bool say_the_same(const struct follower_note *a, const struct follower_note *b)
 {
-    return bytes_equal(a->reason, b->reason) && a->behind_ms == b->behind_ms &&
+    return (a->reason.length > 0) == (b->reason.length > 0) && a->behind_ms == b->behind_ms &&
            a->skipped == b->skipped && a->failures.count == b->failures.count;
 }
 

@@ -66,9 +66,26 @@ static struct follower_failures failures_of(const struct hosting *hosting,
         }
         failures.count += own.count;
         failures.last_ms = followers_wall_ms(hosting->groups, own.last_at);
-        failures.reason = follower_clean_reason(own.reason, room);
+        if (follower_may_quote(hosting->durable, own.last_at)) {
+            failures.reason = follower_clean_reason(own.reason, room);
+        }
     }
     return failures;
+}
+
+// Without memory, the reason is not shown.
+void worker_keep_reason(struct hosting *hosting, const struct follower_failures *failures)
+{
+    struct follower *follower = &hosting->durable->follower;
+    const struct group_failures own = group_failures(hosting->group);
+    if (follower->kind != FOLLOWER_WORKER || own.reason.length == 0) {
+        return;
+    }
+    buffer_clear(&follower->failure);
+    (void)!buffer_append(&follower->failure, failures->reason);
+    follower->failures = *failures;
+    follower->failures.reason = buffer_bytes(&follower->failure);
+    follower->told_at = own.last_at;
 }
 
 struct follower_note worker_current_note(const struct durable *durable,
@@ -91,6 +108,12 @@ struct follower_note worker_current_note(const struct durable *durable,
     }
     if (durable->hosting) {
         note.failures = failures_of(durable->hosting, room);
+    }
+    // Another coordinator may have stored later failures.
+    bool is_kept = note.failures.last_ms <= follower->failures.last_ms;
+    if (note.failures.reason.length == 0 && is_kept &&
+        follower_may_quote(durable, follower->told_at)) {
+        note.failures.reason = follower_clean_reason(follower->failures.reason, room);
     }
     return note;
 }

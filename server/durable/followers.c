@@ -60,6 +60,12 @@ static bool is_recent(const struct durable *durable, struct instant then)
     return ms_since(durable, then) < timeout_ms_of(durable);
 }
 
+bool follower_may_quote(const struct durable *durable, struct instant told_at)
+{
+    return told_at.ns > durable->groups->followers.erased_at.ns &&
+           told_at.ns > durable->follower.gone_at.ns;
+}
+
 // --- Coordinating ------------------------------------------------------------------------------
 
 // While another node coordinates, the follower talks to that node, and this one's news go stale.
@@ -244,7 +250,7 @@ int follower_hear_report(struct durable *durable, const struct request_subscript
     follower->skipped = skips->is_given ? skips->total : follower->skipped;
     follower->behind_ms = behind_ms > FOLLOWER_BEHIND_MS ? behind_ms : 0;
     follower->phase = report->has_ended ? FOLLOWER_ENDED : FOLLOWER_RUNNING;
-    follower->heard_at = follower->sure_at = durable->groups->service->now;
+    follower->heard_at = follower->sure_at = follower->told_at = durable->groups->service->now;
     return 0;
 }
 
@@ -273,6 +279,10 @@ struct follower_note follower_current_note(const struct durable *durable)
                                       .behind_ms = follower->behind_ms,
                                       .skipped = follower->skipped,
                                       .failures = follower->failures};
+        if (!follower_may_quote(durable, follower->told_at)) {
+            note.reason = bytes_of_text(note.reason.length > 0 ? FOLLOWER_TEXT_STUCK : "");
+            note.failures.reason = (struct bytes){0};
+        }
     } else if (note.phase == FOLLOWER_RUNNING) {
         note.may_be_heard_later = true;
     }
@@ -323,14 +333,16 @@ static struct bytes find_failure(const struct durable *durable, const struct fol
                                  const struct follower_row *row)
 {
     const struct groups *groups = durable->groups;
+    const bool is_worker = durable->follower.kind == FOLLOWER_WORKER;
     if (!follower_is_failing(&note->failures, service_wall_ms(groups->service),
                              followers_timeout_ms(groups)) ||
-        (durable->follower.kind == FOLLOWER_WORKER &&
-         !worker_has_failed_jobs(durable, note, row))) {
+        (is_worker && !worker_has_failed_jobs(durable, note, row))) {
         return (struct bytes){0};
     }
-    return note->failures.reason.length > 0 ? note->failures.reason
-                                            : bytes_of_text(TEXT_SKIPS_EVERY_EVENT);
+    if (note->failures.reason.length > 0) {
+        return note->failures.reason;
+    }
+    return bytes_of_text(is_worker ? TEXT_JOBS_FAIL : TEXT_SKIPS_EVERY_EVENT);
 }
 
 void follower_describe(const struct durable *durable, bool is_stand_in, uint64_t ready_ms,

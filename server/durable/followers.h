@@ -16,6 +16,7 @@ struct request_subscriptions;
 enum { FOLLOWER_LINK_TIMEOUTS = 3 };
 
 #define TEXT_SKIPS_EVERY_EVENT "it skips every event: see its log"
+#define TEXT_JOBS_FAIL "its jobs fail: see its log, or the reasons of its parked jobs"
 #define TEXT_MAY_BE_CUT_OFF "it may be running at a member that this node does not reach"
 
 // The result of a bounded count in the log.
@@ -42,8 +43,10 @@ struct follower {
     struct buffer reason;
     uint32_t behind_ms; // this and the next two: as in the note
     uint64_t skipped;
-    struct follower_failures failures; // of a bookmark; the reason is in `failure`
+    struct follower_failures failures; // the reason is in `failure`; a worker's last stored ones
     struct buffer failure;
+    struct instant told_at;       // when `reason` and `failure` were given
+    struct instant gone_at;       // when its group last found open events removed
     struct instant reason_due_at; // a note with the same phase is not stored earlier
 
     struct follower_count lag;
@@ -58,6 +61,7 @@ struct followers {
     struct absences absences;
     uint64_t absences_ranking; // the groups', at the last look at the members
     struct instant absences_due;
+    struct instant erased_at; // when the last erasure arrived
 };
 
 // --- followers.c -------------------------------------------------------------------------------
@@ -86,6 +90,10 @@ bool follower_may_be_cut_off(const struct durable *durable, uint64_t sure_ms);
 struct instant followers_instant(const struct groups *groups, uint64_t wall_ms);
 // Returns the time since 1970 of an instant in the past.
 uint64_t followers_wall_ms(const struct groups *groups, struct instant then);
+
+// Whether a reason that was given at this time may be shown. A later removal may have taken the
+// event that it quotes.
+bool follower_may_quote(const struct durable *durable, struct instant told_at);
 
 // Takes the REPORT for a bookmark, and copies its texts. ERR_MEMORY changes nothing.
 int follower_hear_report(struct durable *durable,
@@ -118,6 +126,9 @@ int worker_inherit(struct hosting *hosting, struct bytes tail) MUST_CHECK;
 // `room`.
 struct follower_note worker_current_note(const struct durable *durable,
                                          uint8_t room[FOLLOWER_REASON_BYTES_MAX]);
+
+// Call it with the failures of each stored note. Keeps their reason for when the group has closed.
+void worker_keep_reason(struct hosting *hosting, const struct follower_failures *failures);
 
 // Sets the row's reason and `heard_ago_ms`. `wait_ms` is for how long a job has been ready.
 // `is_hidden` is the result of follower_may_be_cut_off.

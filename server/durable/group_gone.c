@@ -335,6 +335,7 @@ void host_pass_gone(struct hosting *hosting, struct done_range range, uint64_t s
     if (hosting->gone_serial < serial) {
         check_open_events(hosting); // before the position passes the removal
     }
+    hosting->durable->follower.gone_at = hosting->groups->service->now;
     group_pass_removed(hosting->group, &range, hosting->groups->service->now);
 }
 

@@ -96,6 +96,7 @@ int host_append_tail(struct hosting *hosting, struct buffer *data)
         .length_max = length_max - (has_note ? FOLLOWER_NOTE_BYTES_MAX : 0),
     };
     assert(offset + TAIL_HEAD_LENGTH <= SUBSCRIPTION_EVENT_BYTES_MAX); // see POSITION_BYTES_MAX
+    worker_keep_reason(hosting, &note.failures);
     hosting->handover.tails_count++;
     int err = tail_begin(&head, data);
     err = err ? err : group_record_all(hosting->group, service->now, write_record, &writer);

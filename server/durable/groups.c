@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/model/events/event.h"
+#include "proto/model/removal/removal.h"
 #include "proto/model/subscriptions/subscription_row.h"
 #include "server/durable/groups_state.h"
 
@@ -205,6 +206,9 @@ int groups_fold_event(struct groups *groups, struct bytes space, struct event_id
     struct reason reason;
     if (space.length < prefix || memcmp(space.data, SUBSCRIPTIONS_NAMESPACE, prefix) != 0) {
         groups->parkings_heard += namespace_is_parked(space);
+        if (bytes_equal(space, bytes_of_text(REMOVALS_NAMESPACE)) && removal_is_erasure(data)) {
+            groups->followers.erased_at = groups->service->now;
+        }
         return 0;
     }
     struct bytes name = bytes_of((const uint8_t *)space.data + prefix, space.length - prefix);

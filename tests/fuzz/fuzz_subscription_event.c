@@ -52,8 +52,12 @@ static void check_follower(struct bytes bytes)
     struct buffer out = {0};
     if (follower_note_decode(bytes, &note)) {
         int err = follower_note_encode(&note, &out);
-        assert(err == 0 && out.length <= bytes.length);
-        assert(memcmp(out.data, bytes.data, out.length) == 0);
+        assert(err == 0 && out.length <= FOLLOWER_NOTE_BYTES_MAX);
+        assert(memcmp(out.data, bytes.data, 14) == 0); // the reasons are not written again
+        struct follower_note again;
+        bool is_note = follower_note_decode(buffer_bytes(&out), &again);
+        assert(is_note && bytes_equal(again.reason, note.reason));
+        assert(again.skipped == note.skipped && again.failures.count == note.failures.count);
     }
     buffer_clear(&out);
     if (follower_row_decode(bytes, &row) == 0) {

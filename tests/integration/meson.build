@@ -273,6 +273,7 @@ integration_tests = {
   },
   'retention': {
     'done_by': 240,
+    'erasure': 240,
     'gone': 120,
     'gone_numbers': 120,
     'notices': 300,

@@ -156,6 +156,11 @@ bool follower_is_failing(const struct follower_failures *failures, uint64_t now_
            now_ms - failures->first_ms >= timeout_ms;
 }
 
+static struct bytes stored_reason(struct bytes reason)
+{
+    return bytes_of_text(reason.length > 0 ? FOLLOWER_TEXT_STUCK : "");
+}
+
 static int append_failures(const struct follower_note *note, struct buffer *out)
 {
     uint8_t head[NOTE_FAILURES_LENGTH];
@@ -167,7 +172,7 @@ static int append_failures(const struct follower_note *note, struct buffer *out)
     store_be64(head + 16, note->failures.first_ms);
     store_be64(head + 24, note->failures.last_ms);
     int err = buffer_append(out, bytes_of(head, sizeof head));
-    return err ? err : append_text(out, note->failures.reason);
+    return err ? err : append_text(out, bytes_of_text(""));
 }
 
 static void take_failures(struct bytes rest, struct follower_note *note)
@@ -177,7 +182,8 @@ static void take_failures(struct bytes rest, struct follower_note *note)
     }
     const uint8_t *head = rest.data;
     rest = bytes_of(head + NOTE_FAILURES_LENGTH, rest.length - NOTE_FAILURES_LENGTH);
-    if (take_text(&rest, &note->failures.reason)) {
+    struct bytes ignored;
+    if (take_text(&rest, &ignored)) {
         note->skipped = load_be64(head);
         note->failures.count = load_be64(head + 8);
         note->failures.first_ms = load_be64(head + 16);
@@ -192,7 +198,8 @@ int follower_note_encode(const struct follower_note *note, struct buffer *out)
     head[1] |= note->may_be_heard_later ? NOTE_HEARD_LATER : 0;
     store_be64(head + 2, note->heard_ms);
     store_be32(head + 10, note->behind_ms);
-    if (buffer_append(out, bytes_of(head, sizeof head)) || append_text(out, note->reason)) {
+    if (buffer_append(out, bytes_of(head, sizeof head)) ||
+        append_text(out, stored_reason(note->reason))) {
         return ERR_MEMORY;
     }
     return append_failures(note, out);
@@ -215,6 +222,7 @@ bool follower_note_decode(struct bytes tail, struct follower_note *note_out)
     if (!take_text(&rest, &note.reason)) {
         return false;
     }
+    note.reason = stored_reason(note.reason);
     take_failures(rest, &note);
     *note_out = note;
     return true;

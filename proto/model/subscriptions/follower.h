@@ -5,12 +5,13 @@
 #include "proto/model/subscriptions/subscription_definition.h"
 
 #define FOLLOWER_UNKNOWN UINT64_MAX
+#define FOLLOWER_TEXT_STUCK "it has reported a failure: see its log"
 
 enum {
     FOLLOWER_REASON_BYTES_MAX = 480,
     FOLLOWER_TIMEOUT_MS_DEFAULT = 60000,
     FOLLOWER_BEHIND_MS = 15 * 60000,
-    FOLLOWER_NOTE_BYTES_MAX = 64 + 2 * FOLLOWER_REASON_BYTES_MAX,
+    FOLLOWER_NOTE_BYTES_MAX = 64 + sizeof FOLLOWER_TEXT_STUCK,
     FOLLOWER_FAILURES_MIN = 2, // a single failure says more about its event than about the follower
 };
 
@@ -57,7 +58,7 @@ struct follower_failures {
     uint64_t count;
     uint64_t first_ms;   // since 1970
     uint64_t last_ms;    // likewise; only a worker has it
-    struct bytes reason; // of the last one
+    struct bytes reason; // of the last one; may be empty
 };
 
 // Whether there are several, and the first is at least `timeout_ms` old.
@@ -79,9 +80,10 @@ struct follower_note {
 // Copies the text as one line of valid UTF-8, cut between two characters. Returns the copy.
 struct bytes follower_clean_reason(struct bytes text, uint8_t out[FOLLOWER_REASON_BYTES_MAX]);
 
-// Appends a note with clean reasons. ERR_MEMORY.
+// Appends a note without its reasons, because they may quote an event, and no erasure reaches a
+// checkpoint. FOLLOWER_TEXT_STUCK replaces the reason for being stuck. ERR_MEMORY.
 int follower_note_encode(const struct follower_note *note, struct buffer *out) MUST_CHECK;
-// Returns false if the tail is not a note. The reasons point into the tail.
+// Returns false if the tail is not a note. Stored reasons are dropped or replaced in the same way.
 bool follower_note_decode(struct bytes tail, struct follower_note *note_out);
 
 // --- Rows --------------------------------------------------------------------------------------

@@ -23,6 +23,7 @@ QUICK = "--follower-timeout=1s"
 BACKUP = "backup.b.0123abcd"
 PROCESSOR = "process.p.0123abcd"
 OWNERS = {BACKUP: "backup-0123abcd", PROCESSOR: "processor-0123abcd", "export.a": "archive-1"}
+FORGOTTEN = "it has reported a failure: see its log"
 LINKS = [f"link.l{i:02}" for i in range(40)]  # enough that every member coordinates some
 
 
@@ -113,7 +114,7 @@ def reports_set_the_state_and_a_deletion_forgets_it(folder: str) -> None:
 
 
 @test
-def silence_reason_and_end_outlast_a_reset_and_a_restart(folder: str) -> None:
+def silence_failure_and_end_outlast_a_reset_and_a_restart(folder: str) -> None:
     server = Server(folder, QUICK)
     for name in (BACKUP, PROCESSOR, "link.ended", "link.old"):
         create(server, name)
@@ -128,7 +129,7 @@ def silence_reason_and_end_outlast_a_reset_and_a_restart(folder: str) -> None:
     server.options = []
     server.restart()
     expect_equal(column(server, "state"), states)
-    expect_row(rows(server)[PROCESSOR], reason="KeyError")
+    expect_row(rows(server)[PROCESSOR], reason=FORGOTTEN)
     silence = f'weir_follower_silence_seconds{{subscription="{BACKUP}",kind="backup"}}'
     expect(2 <= scrape(server)[silence] < 600, "the time of the last report is lost")
     expect_row(report(server, BACKUP), state="ok")
@@ -156,7 +157,7 @@ def a_full_node_keeps_reports_and_positions(folder: str) -> None:
         report(server, BACKUP, reason="no store")
         wait_quiet(server, BACKUP, 1500)
         server.restart()
-        expect_row(rows(server)[BACKUP], state="stuck", reason="no store", lag_events=2)
+        expect_row(rows(server)[BACKUP], state="stuck", reason=FORGOTTEN, lag_events=2)
 
 
 @test
@@ -253,10 +254,11 @@ def a_worker_is_failing_until_a_job_succeeds_or_no_failed_job_is_left(folder: st
             refuse(server, name, '"no"\n\x1b<b>')
     for name in "mended", "discarded":
         wait_row(server, name, state="failing", stalled=True, reason='"no"  <b>', parked=2)
+    expect('\n  "no"  <b>\n' in server.weir("followers", "--check", status=1).stdout, "no reason")
     server.restart()
     states = dict(zip(names, ("failing", "failing", "away", "away"), strict=True))
     expect_equal(column(server, "state"), states)
-    expect('\n  "no"  <b>\n' in server.weir("followers", "--check", status=1).stdout, "no reason")
+    expect("its jobs fail" in rows(server)["mended"]["reason"], "no reason")
     server.weir("subscriptions", "discard", "discarded", "--yes")
     server.produce("/jobs", "3")
     post(server, "/subscriptions/mended/ack", take(server, "mended"), status=200)
@@ -314,13 +316,13 @@ def the_states_of_workers_outlast_their_coordinator(folder: str) -> None:
             states[name] = "failing" if fails else "away"
         first.produce("/later", "1")
         wait_until(lambda: column(cluster[2], "state") == states, "the states", 30)
+        expect_row(rows(cluster[3])["w0"], reason="exit status 1")
         first.weir("subscriptions", "delete", "never", "--yes")  # it might be at the lost node
         del states["never"]
         cluster.wait_equal()
         for node in cluster[1], cluster[2]:
             node.kill()
             wait_until(lambda: column(cluster[3], "state") == states, "the same states", 30)
-        expect_row(rows(cluster[3])["w0"], reason="exit status 1")
 
 
 @test
@@ -517,7 +519,10 @@ def all_members_agree_also_after_the_loss_of_a_coordinator(folder: str) -> None:
             expect_equal(column(node, "reason"), reasons)
             expect_equal(set(column(node, "lag_events").values()), {1})
         cluster[1].kill()
-        wait_until(lambda: column(cluster[2], "reason") == reasons, "the stored reasons")
+        states = dict.fromkeys(LINKS, "stuck")
+        wait_until(lambda: column(cluster[2], "state") == states, "the stored states")
+        kept = {name: why for name, why in column(cluster[2], "reason").items() if why != FORGOTTEN}
+        expect(kept and kept.items() < reasons.items(), "the reasons of living coordinators", kept)
         for name in LINKS:
             report(cluster[2], name)
         wait_until(lambda: set(column(cluster[3], "state").values()) == {"ok"}, "the new states")

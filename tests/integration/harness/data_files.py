@@ -24,6 +24,21 @@ def contents(folder):
                 raise
 
 
+def found_in(texts, secrets):
+    """Returns the random secrets of which any of the byte strings has a piece, compressed or not.
+
+    Chunks and RocksDB's blocks both use LZ4, which only replaces repetitions within a block. So the
+    first copy of random text in a block stays as it is. A chance repetition or the end of a block
+    breaks only single pieces.
+    """
+
+    def is_found(secret):
+        pieces = [secret[at : at + 16].encode() for at in range(0, min(len(secret) - 15, 128), 16)]
+        return any(piece in text for piece in pieces for text in texts)
+
+    return [secret for secret in secrets if is_found(secret)]
+
+
 def copy_data(source, target):
     """A data directory without the socket that a node has there, which is no file to copy.
 

@@ -9,9 +9,9 @@ import re
 import subprocess
 import threading
 
-from harness.cluster import Cluster, damage_tables, reads_all, secret_env
-from harness.data_files import contents
-from harness.http_requests import ask
+from harness.cluster import Cluster, Member, damage_tables, reads_all, secret_env
+from harness.data_files import contents, found_in
+from harness.http_requests import ask, post
 from harness.released import PREVIOUS, Programs, extract, produce_of_everything
 from harness.weir_test import CLI, SERVER, Failure, Process
 from harness.weir_test import expect, expect_equal, main, slow_test, wait_until
@@ -293,6 +293,42 @@ def an_old_node_refuses_a_read_that_ends_at_a_time(folder: str) -> None:
         result = cluster[1].weir("consume", "--until", "1h", status=1)
         expect(not result.stdout and "upgrade the node" in result.stderr, "no refusal", result)
         ask(cluster[1], "GET", "/events?until=1h", status=400)
+
+
+@slow_test
+def failures_pass_between_versions_and_old_reasons_leave_after_a_reset(folder: str) -> None:
+    old_server, reason = Programs().server, random.Random(1).randbytes(24).hex()
+    links = [f"link.l{number}" for number in range(16)]  # each member coordinates some
+    with cluster_of(folder, old_server, SERVER) as cluster:
+        old, new = cluster[1], cluster[2]
+
+        def shown(node: Member, key: str) -> set[str]:
+            return {row[key] for row in ask(node, "GET", "/followers").json()["followers"]}
+
+        for name in links:
+            ask(old, "PUT", f"/subscriptions/{name}?namespace=/a", status=201)
+            post(old, f"/followers/{name}/report?ended=true&reason={reason}", status=200)
+        old.produce("/b", "is stored after the notes")
+        cluster.wait_equal()
+        for stopped, other in (new, old), (old, new):
+            stopped.stop()
+            wait_until(lambda node=other: shown(node, "state") == {"stuck"}, "the states", 30)
+            set_up(stopped, SERVER)
+            stopped.start()
+            cluster.wait_ready()
+        expect(reason not in shown(new, "reason"), "a stored reason is shown")
+        for name in links:
+            new.weir("subscriptions", "reset", name, "--from", "end", "--yes")
+        cluster.wait_equal()
+        expect(found_in(contents(old.data), [reason]), "the old node has stored no reason")
+        old.restart()
+        cluster.wait_ready()
+
+        def is_erased() -> bool:
+            old.weir("rm", old.produce("/b", "x")[0], "--now", "--yes", seconds=60)
+            return not found_in(contents(old.data), [reason])
+
+        wait_until(is_erased, "the reason has left the files", 60)
 
 
 @slow_test

@@ -9,7 +9,7 @@ import select
 import shutil
 
 from harness.cluster import Cluster
-from harness.data_files import contents
+from harness.data_files import contents, found_in
 from harness.http_requests import post
 from harness.small_disk import fill_until_refused, fill_with_file, small_disk
 from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, test_seed
@@ -121,19 +121,7 @@ def rm_frees_a_full_disk(folder):
 
 
 def found_in_files(server, secrets):
-    """Returns the secrets of which any file of the node holds a piece, compressed or not.
-
-    Chunks and RocksDB's blocks both use LZ4, which only replaces repetitions within a block. So the
-    first copy of random text in a block stays as it is. A chance repetition or the end of a block
-    breaks only single pieces.
-    """
-    files = contents(server.data)
-
-    def is_found(secret):
-        pieces = [secret[at : at + 16].encode() for at in range(0, 128, 16)]
-        return any(piece in file for piece in pieces for file in files)
-
-    return [secret for secret in secrets if is_found(secret)]
+    return found_in(contents(server.data), secrets)
 
 
 def new_secrets(seed, count):

@@ -21,6 +21,7 @@ struct lease_worker;
 
 #define LEDGER_KNOWN_NS ((int64_t)50000000)   // a node reads the news of its log within this time
 #define LEDGER_GRACE_NS ((int64_t)1500000000) // what was said has come, if nothing held it up
+#define LEDGER_REASON "not now"               // of a NACK
 
 enum {
     LEDGER_KEYS_MAX = NAMES_COUNT,

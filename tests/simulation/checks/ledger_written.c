@@ -131,6 +131,12 @@ static void take_record(struct ledger *ledger, const struct machine *writer, str
                         id.actor, ledger->name);
         return;
     }
+    if (memmem(data.data, data.length, LEDGER_REASON, strlen(LEDGER_REASON))) {
+        world_violation(world, "erased",
+                        "event %" PRIu64
+                        ".%u about %s has a nack's reason, which no erasure reaches",
+                        id.counter, id.actor, ledger->name);
+    }
     if (event.kind == SUBSCRIPTION_TUNED) {
         return; // it excuses nothing that a consumer sees
     }

@@ -129,7 +129,7 @@ static void say_nack(struct group_consumer *consumer)
     request.nack.attachment = consumer->attach;
     request.nack.ranges = buffer_bytes(&ranges);
     request.nack.delay_ms = chance(consumer, 50) ? 0 : (uint32_t)between(consumer, 1, 2000);
-    request.nack.reason = chance(consumer, 50) ? bytes_of_text("not now") : (struct bytes){0};
+    request.nack.reason = chance(consumer, 50) ? bytes_of_text(LEDGER_REASON) : (struct bytes){0};
     world_trace(world_of(consumer), "nack", consumer->ledger->index * 10 + consumer->index,
                 request.id, count);
     plain_client_send(&consumer->client, &request);

@@ -54,10 +54,12 @@ START_TEST(failing_takes_several_failures_and_the_timeout)
 }
 END_TEST
 
-START_TEST(a_workers_note_follows_the_runs_of_a_tail)
+START_TEST(a_workers_note_follows_the_runs_of_a_tail_without_its_reasons)
 {
-    const struct follower_note note = {
-        .phase = FOLLOWER_ENDED, .skipped = 1, .failures = {2, 3, 4, bytes_of_text("no")}};
+    const struct follower_note note = {.phase = FOLLOWER_ENDED,
+                                       .reason = bytes_of_text("ada"),
+                                       .skipped = 1,
+                                       .failures = {2, 3, 4, bytes_of_text("ada")}};
     const struct recorded_run run = {.first = {.counter = 1, .actor = 1}, .count = 1};
     struct buffer out = {0};
     struct follower_note read;
@@ -69,7 +71,8 @@ START_TEST(a_workers_note_follows_the_runs_of_a_tail)
     ck_assert(follower_note_decode(tail_rest(buffer_bytes(&out)), &read));
     ck_assert(read.phase == FOLLOWER_ENDED && read.skipped == 1 && read.failures.count == 2);
     ck_assert(read.failures.first_ms == 3 && read.failures.last_ms == 4);
-    ck_assert(bytes_equal(read.failures.reason, note.failures.reason));
+    ck_assert_uint_eq(read.failures.reason.length, 0);
+    ck_assert_ptr_null(memmem(out.data, out.length, "ada", 3));
     buffer_deinit(&out);
 }
 END_TEST
@@ -97,7 +100,10 @@ START_TEST(a_note_has_the_published_bytes_and_is_no_tail_of_attempts)
     ck_assert(follower_note_decode(whole, &note));
     ck_assert(note.phase == FOLLOWER_SILENT && note.heard_ms == 258 && note.behind_ms == 7);
     ck_assert_int_eq(follower_note_encode(&note, &out), 0);
-    ck_assert(bytes_equal(buffer_bytes(&out), whole));
+    ck_assert(bytes_equal(note.reason, bytes_of_text(FOLLOWER_TEXT_STUCK)));
+    ck_assert_mem_eq(out.data, BYTES, 15);
+    ck_assert_uint_eq(out.data[15], note.reason.length);
+    ck_assert(bytes_equal(bytes_of(out.data + 16, out.length - 16), note.reason));
     ck_assert(!tail_open(whole, &head, &runs));
     buffer_deinit(&out);
 }
@@ -131,7 +137,7 @@ int main(void)
     suite_add(suite, the_first_state_that_matches_wins);
     suite_add(suite, failing_ranks_between_silent_and_behind);
     suite_add(suite, failing_takes_several_failures_and_the_timeout);
-    suite_add(suite, a_workers_note_follows_the_runs_of_a_tail);
+    suite_add(suite, a_workers_note_follows_the_runs_of_a_tail_without_its_reasons);
     suite_add(suite, a_reason_becomes_one_line_of_utf8);
     suite_add(suite, a_note_has_the_published_bytes_and_is_no_tail_of_attempts);
     suite_add(suite, a_row_may_grow_but_not_be_cut);
