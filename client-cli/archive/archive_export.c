@@ -10,6 +10,7 @@
 
 #include "client-cli/archive/archive_export_state.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/common/erasure_marks.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/link_name.h"
@@ -29,6 +30,16 @@ static int fail_with_client(struct exporter *exporter, int err)
 static uint32_t current_day(void)
 {
     return (uint32_t)(moment_now_ms() / ARCHIVE_DAY_MS);
+}
+
+int exporter_subscribe(const struct exporter *exporter, struct weir *weir,
+                       struct weir_subscribe_options options, uint64_t *subscription_out)
+{
+    options.size = sizeof options;
+    options.patterns = exporter->options->patterns->texts;
+    options.patterns_count = exporter->options->patterns->count;
+    weir_set_dots(weir, dots_to(exporter->bookmark.owner.dots));
+    return weir_subscribe(weir, &options, subscription_out);
 }
 
 // --- Files -------------------------------------------------------------------------------------
@@ -162,9 +173,6 @@ static bool is_left_out(const struct exporter *exporter, struct weir_bytes names
 static int read_earlier(struct exporter *exporter, struct weir *weir, const char *start)
 {
     const struct weir_subscribe_options options = {
-        .size = sizeof options,
-        .patterns = exporter->options->patterns->texts,
-        .patterns_count = exporter->options->patterns->count,
         .start = WEIR_START_CURSOR,
         .start_cursor = "@",
         .stop = WEIR_STOP_NOW,
@@ -172,7 +180,7 @@ static int read_earlier(struct exporter *exporter, struct weir *weir, const char
     };
     uint64_t subscription;
     const struct weir_notice *notice;
-    int outcome = weir_subscribe(weir, &options, &subscription);
+    int outcome = exporter_subscribe(exporter, weir, options, &subscription);
     while (outcome == 0 && (outcome = weir_wait_next(weir, -1, &notice)) == 0) {
         if (notice->kind == WEIR_NOTICE_END) {
             const struct weir_end *end = notice->end;
@@ -527,17 +535,13 @@ static int on_notice(struct exporter *exporter, const struct weir_notice *notice
 
 static int subscribe_to_events(struct exporter *exporter)
 {
-    const struct patterns *patterns = exporter->options->patterns;
     bool is_fresh = exporter->name.number == 0; // earlier removals do not concern a new archive
     const struct weir_subscribe_options options = {
-        .size = sizeof options,
-        .patterns = patterns->texts,
-        .patterns_count = patterns->count,
         .start = is_fresh ? WEIR_START_BEGINNING : WEIR_START_CURSOR,
         .start_cursor = is_fresh ? NULL : exporter->cursor,
         .stop = exporter->options->follows ? WEIR_STOP_NEVER : WEIR_STOP_NOW,
     };
-    return weir_subscribe(exporter->weir, &options, &exporter->subscription);
+    return exporter_subscribe(exporter, exporter->weir, options, &exporter->subscription);
 }
 
 // The events follow the removals that the node has. A follower then reads both, but no removals

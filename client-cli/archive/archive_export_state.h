@@ -23,7 +23,7 @@ struct exporter {
     const struct cli *cli;
     const struct archive_export_options *options;
     struct archive archive;
-    struct bookmark bookmark;          // its owner has the id of the archive
+    struct bookmark bookmark;          // its owner has the archive's id and rule for dots
     bool has_move_failed;              // the last one of the bookmark
     struct reporter *reporter;         // NULL: a single run without a bookmark
     char cluster[EXPORT_CLUSTER_SIZE]; // "": not known yet
@@ -63,6 +63,11 @@ static inline const char *location_of(const struct exporter *exporter)
 {
     return bucket_location(exporter->archive.bucket);
 }
+
+// Subscribes to the archive's patterns, by its rule. Returns the outcomes of weir_subscribe.
+int exporter_subscribe(const struct exporter *exporter, struct weir *weir,
+                       struct weir_subscribe_options options,
+                       uint64_t *subscription_out) MUST_CHECK;
 
 // Starts to fill a file. `earlier` has the `gone` marks of the previous file, and perhaps other
 // lines.

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client-cli/common/dots.h"
 #include "client-cli/common/gone_notices.h"
 #include "client-cli/common/views.h"
 #include "proto/model/reading/resume_cursor.h"
@@ -261,7 +262,8 @@ struct archive_options archive_file_options(const struct archive_file *file)
     size_t length = 0;
     for (struct bytes lines = file->patterns; lines.length > 0 && length < sizeof options.text;) {
         struct archive_mark mark;
-        if (archive_mark_read(archive_take_line(&lines), &mark)) {
+        if (archive_mark_read(archive_take_line(&lines), &mark) &&
+            strcmp(mark.pattern, DOTS_MATCHED_MARK) != 0) {
             length += (size_t)snprintf(options.text + length, sizeof options.text - length,
                                        "%s-n '%s'", length > 0 ? " " : "", mark.pattern);
         }

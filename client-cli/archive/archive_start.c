@@ -11,6 +11,7 @@
 #include "client-cli/archive/archive_stop.h"
 #include "client-cli/archive/archive_takeover.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/position_check.h"
 #include "client-cli/follow/attempts.h"
@@ -18,6 +19,16 @@
 enum { LAG_PAUSE_MS = 1000 };
 
 // --- The place in the archive ------------------------------------------------------------------
+
+static int mark_patterns(struct exporter *exporter, enum dot_rule dots)
+{
+    const struct patterns *patterns = exporter->options->patterns;
+    buffer_clear(&exporter->patterns);
+    int err =
+        export_marks_append_patterns(&exporter->patterns, patterns->texts, patterns->count, dots);
+    exporter->bookmark.owner.dots = export_marks_dots(buffer_bytes(&exporter->patterns));
+    return check_memory(exporter, err);
+}
 
 // A slip in the location must not scatter files among a backup, or in a home directory.
 static int check_empty(struct exporter *exporter)
@@ -78,6 +89,10 @@ static int continue_last(struct exporter *exporter)
     }
     memcpy(exporter->cluster, file->cluster, sizeof exporter->cluster);
     memcpy(exporter->bookmark.owner.id, file->id, sizeof file->id);
+    int err = mark_patterns(exporter, export_marks_dots(file->patterns));
+    if (err != 0) {
+        return err;
+    }
     if (!export_marks_equal(file->patterns, buffer_bytes(&exporter->patterns))) {
         return archive_fail(
             archive, ERR_INVALID,
@@ -89,7 +104,7 @@ static int continue_last(struct exporter *exporter)
     if (buffer_append(&exporter->takeovers, file->takeovers) != 0) {
         return check_memory(exporter, ERR_MEMORY);
     }
-    int err = exporter_match_reads(exporter, file->reads);
+    err = exporter_match_reads(exporter, file->reads);
     if (err == 0) {
         err = continue_erasures(exporter);
     }
@@ -144,7 +159,8 @@ static int choose_node(struct exporter *exporter, struct freshness *freshness)
     return status != 0 ? status : open_client(exporter, &freshness->cli, WEIR_RECONNECT_LATER);
 }
 
-// A new archive belongs to the cluster of the node. Returns the exit status.
+// A new archive belongs to the cluster of the node, and takes its rule for dots. Returns the exit
+// status.
 static int ask_for_cluster(struct exporter *exporter)
 {
     const struct weir_result *result;
@@ -159,7 +175,8 @@ static int ask_for_cluster(struct exporter *exporter)
         return STATUS_CANNOT_CONNECT;
     }
     snprintf(exporter->cluster, sizeof exporter->cluster, "%s", result->status->cluster);
-    return 0;
+    return archive_status(&exporter->archive,
+                          mark_patterns(exporter, dots_of_client(exporter->weir)));
 }
 
 // Only an actor's own node can tell whether the archive is ahead of it. Failing keeps the client.
@@ -458,10 +475,6 @@ static int open_archive(struct exporter *exporter, const struct bucket_options *
     if (err == 0 && (err = erasure_reader_init(&exporter->erasures, options->patterns,
                                                options->skips_links, &reason)) != 0) {
         return archive_fail_with(&exporter->archive, err, &reason);
-    }
-    for (size_t i = 0; err == 0 && i < options->patterns->count; i++) {
-        err = check_memory(exporter, export_mark_append(&exporter->patterns, EXPORT_MARK_PATTERN,
-                                                        options->patterns->texts[i]));
     }
     return err != 0 ? err : find_place(exporter);
 }

@@ -46,16 +46,10 @@ int takeover_begin(struct takeover *takeover, struct exporter *exporter)
 // Makes an empty subscription, to which the node answers with the token's rights.
 static int check_token(struct exporter *exporter)
 {
-    const struct weir_subscribe_options options = {
-        .size = sizeof options,
-        .patterns = exporter->options->patterns->texts,
-        .patterns_count = exporter->options->patterns->count,
-        .start = WEIR_START_END,
-        .stop = WEIR_STOP_NOW,
-    };
+    const struct weir_subscribe_options options = {.start = WEIR_START_END, .stop = WEIR_STOP_NOW};
     uint64_t subscription;
     const struct weir_notice *notice;
-    int outcome = weir_subscribe(exporter->weir, &options, &subscription);
+    int outcome = exporter_subscribe(exporter, exporter->weir, options, &subscription);
     while (outcome == 0 && (outcome = weir_wait_next(exporter->weir, -1, &notice)) == 0) {
         if (notice->kind == WEIR_NOTICE_DISCONNECTED) {
             exporter_on_disconnected(exporter, notice->connection);

@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "client-cli/common/dots.h"
 #include "proto/text/json.h"
 
 static const char *const heads[] = {
@@ -81,6 +82,28 @@ static int append_mark(struct buffer *out, enum export_mark_kind kind, struct by
 int export_mark_append(struct buffer *out, enum export_mark_kind kind, const char *value)
 {
     return append_mark(out, kind, bytes_of_text(value));
+}
+
+int export_marks_append_patterns(struct buffer *out, const char *const *patterns, size_t count,
+                                 enum dot_rule dots)
+{
+    for (size_t i = 0; i < count; i++) {
+        int err = export_mark_append(out, EXPORT_MARK_PATTERN, patterns[i]);
+        if (err != 0) {
+            return err;
+        }
+    }
+    return dots != DOTS_SKIPPED && dots_matter(patterns, count)
+               ? export_mark_append(out, EXPORT_MARK_PATTERN, DOTS_MATCHED_MARK)
+               : 0;
+}
+
+enum dot_rule export_marks_dots(struct bytes patterns)
+{
+    static const char END[] = "\"" DOTS_MATCHED_MARK TAIL;
+    return patterns.length > 0 && memmem(patterns.data, patterns.length, END, strlen(END))
+               ? DOTS_MATCHED
+               : DOTS_SKIPPED;
 }
 
 int export_marks_append_reads(struct buffer *out, const char *reads)

@@ -4,6 +4,7 @@
 // A cursor covers all events before it, so an export goes on behind the last of them.
 // Without patterns, the token's rights choose the namespaces. They may follow the first line:
 // {"mark":"reads","pattern":"/a/**"} for each right, or {"mark":"reads","type":"all"}.
+// DOTS_MATCHED_MARK (dots.h) may follow the patterns, as if it were one.
 // A restored cluster then names that of its backup: {"mark":"restored","cluster":"UUID"}.
 // The marks of erasures are in erasure_marks.h.
 #pragma once
@@ -11,6 +12,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/err.h"
 #include "proto/base/limits.h"
+#include "proto/model/reading/glob.h"
 
 enum { EXPORT_CLUSTER_SIZE = 37 };
 
@@ -44,6 +46,13 @@ int export_mark_follow(struct bytes line, const char *cluster, bool *is_whole,
 // Appends the line. ERR_MEMORY.
 int export_mark_append(struct buffer *out, enum export_mark_kind kind,
                        const char *value) MUST_CHECK;
+
+// Appends the marks of the patterns, and of their rule if that makes a difference. ERR_MEMORY.
+int export_marks_append_patterns(struct buffer *out, const char *const *patterns, size_t count,
+                                 enum dot_rule dots) MUST_CHECK;
+
+// Returns the rule that such marks name.
+enum dot_rule export_marks_dots(struct bytes patterns);
 
 // How many bytes the patterns take in front of this text.
 size_t export_marks_patterns(struct bytes text);

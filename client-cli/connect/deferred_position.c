@@ -30,10 +30,11 @@ static struct bookmark define_marker(const struct connect_run *run, const struct
     snprintf(name, MARKER_SIZE, MARKER_FORMAT, run->options->name);
     uint64_t hash =
         hash64_keyed(bytes_of_text(position->cluster), position->definition + position->version);
-    return (struct bookmark){.name = name,
-                             .owner = {.kind = BOOKMARK_PROCESSOR, .number = (uint32_t)hash},
-                             .patterns = sink->patterns->texts,
-                             .patterns_count = sink->patterns->count};
+    return (struct bookmark){
+        .name = name,
+        .owner = {.kind = BOOKMARK_PROCESSOR, .number = (uint32_t)hash, .dots = run->dots},
+        .patterns = sink->patterns->texts,
+        .patterns_count = sink->patterns->count};
 }
 
 static enum run_outcome read_marker(struct connect_run *run, const struct bookmark *marker,

@@ -9,6 +9,7 @@
 
 #include "client-cli/connect/pattern_changes.h"
 #include "proto/base/hash.h"
+#include "proto/model/reading/opaque_cursor.h"
 #include "proto/model/reading/resume_cursor.h"
 
 enum {
@@ -23,16 +24,17 @@ static const char *start_over_advice(const struct outbound *out)
                                        : "--reset starts over, and may send duplicates";
 }
 
-// A sum does not depend on the order of the patterns.
-static uint64_t hash_definition(const struct sink *sink, const struct patterns *list,
+// A sum does not depend on the order of the patterns. DOTS_SKIPPED adds nothing, so only then
+// does an older program find its own hash.
+static uint64_t hash_definition(const struct outbound *out, const struct patterns *list,
                                 enum weir_order order)
 {
-    uint64_t patterns = 0;
+    uint64_t patterns = out->run->dots;
     for (size_t i = 0; i < list->count; i++) {
         patterns += hash64(bytes_of_text(list->texts[i]));
     }
     uint8_t parts[3][sizeof(uint64_t)];
-    store_be64(parts[0], sink->definition);
+    store_be64(parts[0], out->sink->definition);
     store_be64(parts[1], patterns);
     store_be64(parts[2], order);
     return hash64(bytes_of(parts, sizeof parts));
@@ -327,8 +329,8 @@ static void say_changes(struct outbound *out, uint64_t old_definition)
     struct patterns old;
     run_saved_patterns(run, &old);
     pattern_changes_say(run->options->name, old.texts, old.count, out->sink->patterns);
-    bool has_same_sink = hash_definition(out->sink, &old, WEIR_ORDER_ARRIVAL) == old_definition ||
-                         hash_definition(out->sink, &old, WEIR_ORDER_STABLE) == old_definition;
+    bool has_same_sink = hash_definition(out, &old, WEIR_ORDER_ARRIVAL) == old_definition ||
+                         hash_definition(out, &old, WEIR_ORDER_STABLE) == old_definition;
     if (!has_same_sink && (!outbound_is_projection(out) || !run->options->file)) {
         run_say(run, "a new topic, exchange or table gets none of the earlier events");
     }
@@ -454,12 +456,47 @@ static enum run_outcome resume_position(struct outbound *out)
     return outbound_claim_bookmark(out, position->cursor);
 }
 
+static void set_dots(struct outbound *out, enum dot_rule dots)
+{
+    run_set_dots(out->run, dots);
+    out->definition = hash_definition(out, out->sink->patterns, out->run->options->order);
+}
+
+static bool has_other_definition(const struct outbound *out)
+{
+    return !out->run->starts_over && out->position.cursor &&
+           out->position.definition != out->definition;
+}
+
+// A new start takes the node's rule for dots. Otherwise the position's hash tells the rule, or, if
+// the definition has changed, the bookmark or the cursor does.
+static enum run_outcome load_with_dots(struct outbound *out)
+{
+    struct connect_run *run = out->run;
+    set_dots(out, run->node.cluster.dots);
+    enum run_outcome outcome = outbound_load_position(out, &out->position);
+    if (outcome != RUN_OK || !has_other_definition(out)) {
+        return outcome;
+    }
+    set_dots(out, run->dots == DOTS_SKIPPED ? DOTS_MATCHED : DOTS_SKIPPED);
+    if (out->position.version == 0 && has_other_definition(out)) {
+        connect_position_deinit(&out->position); // only its own hash finds a first run's marker
+        outcome = outbound_load_position(out, &out->position);
+    }
+    if (outcome != RUN_OK || !has_other_definition(out)) {
+        return outcome;
+    }
+    outcome = run_save_bookmark(run);
+    bool is_matched = cursor_dots_of(out->position.cursor) == CURSOR_DOTS_MATCHED;
+    set_dots(out, is_matched ? DOTS_MATCHED : run_saved_dots(run));
+    return outcome;
+}
+
 // The goal outlasts the attempt, or --once would never end beside a busy rival.
 enum run_outcome outbound_start(struct outbound *out)
 {
     out->are_erasures_whole = false;
-    out->definition = hash_definition(out->sink, out->sink->patterns, out->run->options->order);
-    enum run_outcome outcome = outbound_load_position(out, &out->position);
+    enum run_outcome outcome = load_with_dots(out);
     if (outcome == RUN_OK && out->run->options->is_once && !out->goal) {
         outcome = find_goal(out);
     }

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/progress.h"
 #include "client-cli/follow/attempts.h"
@@ -31,6 +32,7 @@ enum {
 struct run_bookmark {
     char *patterns[PATTERNS_MAX];
     size_t patterns_count;
+    enum dot_rule dots;
     char *cursor;     // without accounted removals
     bool is_behind;   // it has yet to move to `cursor`
     bool was_written; // by this process
@@ -194,6 +196,12 @@ static void end_trouble(struct connect_run *run)
 
 // --- The bookmark ------------------------------------------------------------------------------
 
+void run_set_dots(struct connect_run *run, enum dot_rule dots)
+{
+    run->dots = dots;
+    weir_set_dots(run->node.weir, dots_to(dots));
+}
+
 static void clear_bookmark(struct run_bookmark *bookmark)
 {
     while (bookmark->patterns_count > 0) {
@@ -201,6 +209,7 @@ static void clear_bookmark(struct run_bookmark *bookmark)
     }
     free(bookmark->cursor);
     bookmark->cursor = NULL;
+    bookmark->dots = DOTS_SKIPPED;
     bookmark->is_behind = false;
 }
 
@@ -217,10 +226,11 @@ static int aim_bookmark(struct run_bookmark *bookmark, const char *cursor)
 }
 
 static int define_bookmark(struct run_bookmark *bookmark, const char *const *patterns, size_t count,
-                           const char *cursor)
+                           enum dot_rule dots, const char *cursor)
 {
     assert(count <= PATTERNS_MAX);
     clear_bookmark(bookmark);
+    bookmark->dots = dots;
     for (size_t i = 0; i < count; i++) {
         bookmark->patterns[i] = strdup(patterns[i]);
         if (!bookmark->patterns[i]) {
@@ -237,7 +247,7 @@ static int write_bookmark(const struct run_state *state, const struct run_bookma
 {
     const struct bookmark bookmark = {
         .name = state->name,
-        .owner = state->owner,
+        .owner = {.kind = state->owner.kind, .number = state->owner.number, .dots = wanted->dots},
         .patterns = (const char *const *)wanted->patterns,
         .patterns_count = wanted->patterns_count,
         // A full node gets no changes from others, so a coordinator's cursor may not be its own.
@@ -291,17 +301,24 @@ static void move_bookmark_at_exit(const struct connect_run *run)
     close(timer_fd);
 }
 
-enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
-                                    const struct patterns *patterns, const char *cursor)
+static enum run_outcome claim_bookmark(struct connect_run *run, uint32_t owner,
+                                       const struct patterns *patterns, enum dot_rule dots,
+                                       const char *cursor)
 {
     assert(run->node.weir && patterns->count > 0 && cursor);
     struct run_bookmark *bookmark = &run->state->bookmark;
     run->state->owner = (struct bookmark_owner){.kind = BOOKMARK_PROCESSOR, .number = owner};
-    if (define_bookmark(bookmark, patterns->texts, patterns->count, cursor) != 0) {
+    if (define_bookmark(bookmark, patterns->texts, patterns->count, dots, cursor) != 0) {
         return run_check_node(run, ERR_MEMORY);
     }
     bookmark->is_behind = false; // a claim that fails is not made up for at the exit
     return move_bookmark(run);
+}
+
+enum run_outcome run_claim_bookmark(struct connect_run *run, uint32_t owner,
+                                    const struct patterns *patterns, const char *cursor)
+{
+    return claim_bookmark(run, owner, patterns, run->dots, cursor);
 }
 
 enum run_outcome run_save_bookmark(struct connect_run *run)
@@ -315,7 +332,8 @@ enum run_outcome run_save_bookmark(struct connect_run *run)
     // A subscription with more patterns has another owner, so the claim will fail.
     if (result == 0 && row && row->definition->patterns_count <= PATTERNS_MAX) {
         result = define_bookmark(&state->saved, row->definition->patterns,
-                                 row->definition->patterns_count, row->cursor);
+                                 row->definition->patterns_count, bookmark_dots(row->definition),
+                                 row->cursor);
     }
     return run_check_node(run, result);
 }
@@ -327,6 +345,11 @@ void run_saved_patterns(const struct connect_run *run, struct patterns *patterns
     for (size_t i = 0; i < saved->patterns_count; i++) {
         patterns_out->texts[i] = saved->patterns[i];
     }
+}
+
+enum dot_rule run_saved_dots(const struct connect_run *run)
+{
+    return run->state->saved.dots;
 }
 
 enum run_outcome run_hold_bookmark(struct connect_run *run, uint32_t owner,
@@ -343,7 +366,7 @@ enum run_outcome run_hold_bookmark(struct connect_run *run, uint32_t owner,
         return run_claim_bookmark(run, owner, patterns, "@");
     }
     run->state->bookmark.was_written = true; // so that the same cursor is not written again
-    return run_claim_bookmark(run, owner, &saved, run->state->saved.cursor);
+    return claim_bookmark(run, owner, &saved, run_saved_dots(run), run->state->saved.cursor);
 }
 
 void run_restore_bookmark(struct connect_run *run)
@@ -464,6 +487,7 @@ static enum run_outcome open_node(struct connect_run *run)
                         weir_address(run->node.weir), run->node.cluster.id, cluster);
     }
     memcpy(cluster, run->node.cluster.id, WEIR_UUID_TEXT_SIZE);
+    run_set_dots(run, run->dots);
     return RUN_OK;
 }
 

@@ -34,6 +34,7 @@ struct connect_run {
     const struct connect_options *options;
     struct link_end node;       // open during an attempt; node.cluster.id is the cluster's uuid
     struct first_end first_end; // the loop begins and ends it, and the first attempt takes it
+    enum dot_rule dots;         // of the reads and the bookmark; see run_set_dots
     bool has_rival;             // from RUN_CONFLICT until run_note_stored
     bool starts_over;           // --rebuild or --reset has yet to be stored; the loop clears it
     bool accepts_changes;       // likewise for --accept-changes
@@ -94,6 +95,9 @@ enum run_outcome run_check_node(struct connect_run *run, int result) MUST_CHECK;
 // RUN_OUTAGE if the node seems to be cut off although it does not say so.
 enum run_outcome run_check_barrier(struct connect_run *run);
 
+// Sets the rule for all further reads and claims, also on later connections.
+void run_set_dots(struct connect_run *run, enum dot_rule dots);
+
 // Creates the bookmark at the cursor or moves it there, also backwards, and starts the reports.
 // Replaces this owner's bookmark if its patterns differ. RUN_STOP: it has another owner. Call it in
 // each attempt, before subscribing. The patterns are copied.
@@ -107,6 +111,9 @@ void run_restore_bookmark(struct connect_run *run);
 
 // Gives the saved bookmark's patterns, valid until the next save. A missing bookmark has none.
 void run_saved_patterns(const struct connect_run *run, struct patterns *patterns_out);
+
+// Returns the saved bookmark's rule. A missing bookmark has DOTS_SKIPPED.
+enum dot_rule run_saved_dots(const struct connect_run *run);
 
 // Saves and claims the bookmark, but leaves it as it is. If it does not exist, it is created at the
 // beginning, with these patterns.

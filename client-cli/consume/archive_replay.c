@@ -6,11 +6,13 @@
 
 #include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/matches.h"
 #include "client-cli/common/views.h"
 #include "client-cli/consume/replay_state.h"
 #include "proto/model/reading/glob.h"
+#include "proto/model/reading/opaque_cursor.h"
 
 enum {
     HEARTBEAT_MS = 15000, // keeps the position near the node's while no event matches
@@ -108,12 +110,15 @@ static int read_archived(struct replay *replay)
     const struct archive_file *file = &replay->archive.file;
     struct bytes lines = file->patterns.length > 0 ? file->patterns : file->reads;
     replay->options.skips_links = true;
+    replay->archived.dots = replay->wanted.dots =
+        file->patterns.length > 0 ? export_marks_dots(file->patterns) : DOTS_MATCHED;
     while (lines.length > 0) {
         struct archive_mark mark;
         struct bytes value;
         struct reason reason = {"it is not a mark"};
         struct bytes line = archive_take_line(&lines);
-        if (export_mark_read(line, &value) == EXPORT_MARK_READS_ALL) {
+        if (export_mark_read(line, &value) == EXPORT_MARK_READS_ALL ||
+            export_marks_dots(line) == DOTS_MATCHED) {
             continue;
         }
         if (!archive_mark_read(line, &mark) ||
@@ -169,6 +174,35 @@ static int choose_patterns(struct replay *replay, bool is_alone)
     return 0;
 }
 
+// A replay keeps the rule of its cursor. A new one takes the node's, unless the archive lacks dots.
+static int choose_dots(struct replay *replay, const char *cursor, bool has_node)
+{
+    const struct weir_subscribe_options *subscribe = &replay->options.subscribe;
+    const struct globs *archived = &replay->archived;
+    enum cursor_dots given = cursor ? cursor_dots_of(cursor) : CURSOR_DOTS_OPEN;
+    bool lacks_dots =
+        archived->dots == DOTS_SKIPPED && dots_matter(archived->pointers, archived->count);
+    if (given == CURSOR_DOTS_MATCHED && lacks_dots && has_node &&
+        dots_matter(subscribe->patterns, subscribe->patterns_count)) {
+        return archive_fail(
+            &replay->archive, ERR_INVALID,
+            "%s may lack events, because its wildcards skip leading dots, and those of the "
+            "cursor's reader do not: to read it all the same, add --archive-only",
+            location_of(replay));
+    }
+    const size_t count = replay->wanted.count;
+    globs_deinit(&replay->wanted);
+    replay->wanted.dots = given == CURSOR_DOTS_MATCHED ? DOTS_MATCHED : DOTS_SKIPPED;
+    if (given == CURSOR_DOTS_OPEN && !lacks_dots) {
+        replay->wanted.dots = replay->node_dots;
+    }
+    int err = 0;
+    for (size_t i = 0; err == 0 && i < count; i++) {
+        err = globs_add(&replay->wanted, subscribe->patterns[i], NULL);
+    }
+    return check_memory(replay, err);
+}
+
 // The last file was read. It gives the position if no file is as new as --since.
 static int choose_start(struct replay *replay, bool has_node, struct buffer *last_out)
 {
@@ -178,6 +212,9 @@ static int choose_start(struct replay *replay, bool has_node, struct buffer *las
         err = replay_open_cursor_file(replay);
     }
     const char *line = cursor_file_line(&replay->cursor_file);
+    if (err == 0) {
+        err = choose_dots(replay, line ? line : subscribe->start_cursor, has_node);
+    }
     if (err == 0 && line) {
         consumer_warn_if_bare(replay->cursor_file.path, line);
         err = replay_start_at(replay, replay->cursor_file.path, line, has_node);
@@ -211,6 +248,9 @@ static int check_cluster(struct replay *replay)
     struct ancestry ancestry = {0};
     struct weir *weir;
     int status = ancestry_open(replay->cli, &options, -1, owner, &weir, &ancestry);
+    if (weir) {
+        replay->node_dots = dots_of_client(weir);
+    }
     weir_free(weir);
     if (status == 0 && ancestry.verdict == RESUME_RESTORED) {
         status = cli_status(
@@ -288,8 +328,10 @@ static int open_and_print(struct replay *replay, const struct archive_replay_opt
 int archive_replay_run(const struct cli *cli, const struct archive_replay_options *options,
                        const struct consumer_options *consumer)
 {
-    struct replay replay = {
-        .cli = cli, .options = *consumer, .includes_erased = options->includes_erased};
+    struct replay replay = {.cli = cli,
+                            .options = *consumer,
+                            .includes_erased = options->includes_erased,
+                            .node_dots = DOTS_MATCHED};
     output_init(&replay.output, cli->signal);
     int status = open_and_print(&replay, options);
     archive_close(&replay.archive);

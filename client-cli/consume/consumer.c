@@ -673,6 +673,7 @@ static int consume(struct consumer *consumer)
 {
     struct weir_subscribe_options options = consumer->options->subscribe;
     options.size = sizeof options;
+    weir_set_dots(consumer->weir, consumer->options->dots);
     struct read_options *read = consumer->options->read;
     if (read) {
         int status = read_options_await(read, consumer->cli, consumer->weir);
@@ -694,8 +695,7 @@ static int consume(struct consumer *consumer)
         return unless_reader_left(consumer, start_status);
     }
     int err = weir_subscribe(consumer->weir, &options, &consumer->subscription);
-    err = err != 0 ? err : ask_for_start(consumer, &options);
-    if (err != 0) {
+    if (err != 0 || (err = ask_for_start(consumer, &options)) != 0) {
         return cli_failed(consumer->weir, err);
     }
     follow(consumer);

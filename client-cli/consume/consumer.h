@@ -10,6 +10,7 @@ struct consumer_options {
     const char *start_label;                 // the option that has given the start, for messages
     const char *cursor_file;                 // NULL: none
     struct read_options *read;               // replaces subscribe.after; NULL: none
+    enum weir_dots dots;
     enum format format;
     bool reconnects;
     bool ends_at_final;           // it succeeds only once it has printed a final event

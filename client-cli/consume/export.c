@@ -15,6 +15,7 @@
 #include "client-cli/archive/archive.h"
 #include "client-cli/archive/archive_export.h"
 #include "client-cli/common/command.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/common/erasure_marks.h"
 #include "client-cli/common/erasure_reader.h"
 #include "client-cli/common/export_marks.h"
@@ -41,7 +42,8 @@ struct place {
     char cluster[EXPORT_CLUSTER_SIZE];        // "": it is empty
     char *cursor;                             // NULL: from the beginning
     char former_cluster[WEIR_UUID_TEXT_SIZE]; // that a mark has yet to name; or empty
-    struct buffer patterns;                   // the marks of those that choose its namespaces
+    const struct patterns *wanted;
+    struct buffer patterns;     // the marks of those that choose its namespaces
     struct buffer reads;        // the marks of the token's rights; empty: not known yet
     bool has_other_rights;      // the export was refused for that
     size_t kept;                // bytes of the file that earlier runs have written
@@ -202,6 +204,12 @@ static int find_erasures(const char *path, struct bytes text, struct place *plac
     return erasure_reader_seek(&place->erasures, mark.cursor) == 0 ? 0 : cli_fail(ERR_MEMORY, NULL);
 }
 
+static int mark_patterns(struct place *place, enum dot_rule dots)
+{
+    return export_marks_append_patterns(&place->patterns, place->wanted->texts,
+                                        place->wanted->count, dots);
+}
+
 // Reads what is there, and drops what the next run brings again.
 static int find_place(const char *path, struct bytes text, struct place *place)
 {
@@ -216,6 +224,9 @@ static int find_place(const char *path, struct bytes text, struct place *place)
     memcpy(place->cluster, value.data, value.length);
     struct bytes rest = bytes_of(text.data + length + 1, text.length - length - 1);
     struct bytes patterns = bytes_of(rest.data, export_marks_patterns(rest));
+    if (mark_patterns(place, export_marks_dots(patterns)) != 0) {
+        return cli_fail(ERR_MEMORY, NULL);
+    }
     if (!bytes_equal(patterns, buffer_bytes(&place->patterns))) {
         cli_say("%s has other namespaces: repeat the -n options that began it, or choose another "
                 "name",
@@ -382,6 +393,7 @@ static int begin_export(const struct cli *cli, const struct patterns *patterns, 
         snprintf(place->cluster, sizeof place->cluster, "%s", result->status->cluster);
         output_init(&output, cli->signal);
         err = export_mark_append(&output.buffer, EXPORT_MARK_BEGIN, place->cluster);
+        err = err != 0 ? err : mark_patterns(place, dots_of_client(weir));
         err = err != 0 ? err : buffer_append(&output.buffer, buffer_bytes(&place->patterns));
         status = output_end_strictly(&output, err);
         output_deinit(&output);
@@ -476,11 +488,6 @@ static int export_events(const struct cli *cli, const struct options *options, s
     uint64_t events = 0;
     uint64_t printed = 0;
     bool is_file = strcmp(options->location, "-") != 0;
-    for (size_t i = 0; i < options->patterns.count; i++) {
-        if (export_mark_append(&place->patterns, EXPORT_MARK_PATTERN, options->patterns.texts[i])) {
-            return cli_fail(ERR_MEMORY, NULL);
-        }
-    }
     struct reason reason = {0};
     bool skips_links = !names_link_folder(&options->patterns);
     int err = erasure_reader_init(&place->erasures, &options->patterns, skips_links, &reason);
@@ -502,6 +509,7 @@ static int export_events(const struct cli *cli, const struct options *options, s
                 .start_cursor = place->cursor,
                 .stop = WEIR_STOP_NOW,
             },
+        .dots = dots_to(export_marks_dots(buffer_bytes(&place->patterns))),
         .format = FORMAT_JSON,
         .reconnects = true,
         .cluster = place->cluster,
@@ -547,7 +555,7 @@ static int export_to_archive(const struct cli *cli, struct options *options, str
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {0};
-    struct place place = {.cli = cli};
+    struct place place = {.cli = cli, .wanted = &options.patterns};
     command_parse(&command_export, cli, argc, argv, &options);
     int status = archive_is_location(options.location) ? export_to_archive(cli, &options, &place)
                                                        : export_events(cli, &options, &place);

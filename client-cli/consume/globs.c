@@ -8,6 +8,7 @@ void globs_deinit(struct globs *globs)
     for (size_t i = 0; i < globs->count; i++) {
         glob_free(globs->list[i]);
     }
+    globs->count = 0;
 }
 
 int globs_add(struct globs *globs, const char *text, struct reason *reason)
@@ -16,7 +17,7 @@ int globs_add(struct globs *globs, const char *text, struct reason *reason)
     if (i == PATTERNS_MAX) {
         return reason_set(reason, ERR_LIMIT, "more than %d patterns", PATTERNS_MAX);
     }
-    int err = glob_compile(bytes_of_text(text), &globs->list[i], reason);
+    int err = glob_compile_with(bytes_of_text(text), globs->dots, &globs->list[i], reason);
     if (err == 0) {
         assert(strlen(text) < sizeof globs->texts[i]);
         globs->pointers[i] = memcpy(globs->texts[i], text, strlen(text) + 1);
@@ -40,7 +41,7 @@ bool globs_may_select(const struct globs *globs, const char *names)
     struct glob *glob = NULL;
     struct reason reason;
     bool may = globs_select(globs, bytes_of_text(names)) ||
-               glob_compile(bytes_of_text(names), &glob, &reason) != 0;
+               glob_compile_with(bytes_of_text(names), globs->dots, &glob, &reason) != 0;
     for (size_t i = 0; !may && i < globs->count; i++) {
         may = glob_may_overlap(globs->list[i], glob);
     }

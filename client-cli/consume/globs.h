@@ -10,8 +10,10 @@ struct globs {
     char texts[PATTERNS_MAX][PATTERN_BYTES_MAX + 1];
     const char *pointers[PATTERNS_MAX]; // to the texts
     size_t count;
+    enum dot_rule dots; // of the patterns that are added
 };
 
+// Leaves the list empty.
 void globs_deinit(struct globs *globs);
 
 // ERR_LIMIT if the list is full, or an error of glob_compile.

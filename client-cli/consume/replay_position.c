@@ -3,9 +3,11 @@
 
 #include "client-cli/common/ancestry.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/consume/replay_state.h"
 #include "proto/model/reading/opaque_cursor.h"
 #include "proto/model/reading/resume_cursor.h"
+#include "proto/model/removal/accounted.h"
 
 int replay_advance_to(struct replay *replay, struct bytes cursor)
 {
@@ -27,7 +29,12 @@ int replay_advance_to(struct replay *replay, struct bytes cursor)
 static int format_cursor(struct replay *replay)
 {
     struct buffer *cursor = &replay->cursor;
+    const struct weir_subscribe_options *subscribe = &replay->options.subscribe;
     buffer_clear(cursor);
+    if (dots_matter(subscribe->patterns, subscribe->patterns_count) &&
+        accounted_set_dots(&replay->accounted, replay->wanted.dots) != 0) {
+        return check_memory(replay, ERR_MEMORY);
+    }
     if (resume_cursor_format(&replay->position.cursor, buffer_bytes(&replay->accounted), cursor) !=
             0 ||
         buffer_append(cursor, bytes_of("", 1)) != 0) {

@@ -19,8 +19,9 @@ struct replay {
     struct consumer_options options; // completed for the cluster
     struct archive archive;
     struct archive_parts parts;
-    struct globs archived; // none: all namespaces
-    struct globs wanted;   // none: all that are archived
+    struct globs archived;   // none: all namespaces
+    struct globs wanted;     // none: all that are archived; has the replay's rule for dots
+    enum dot_rule node_dots; // for a replay that begins now
     struct attribute_match matches[ATTRIBUTE_MATCHES_MAX];
     uint32_t matches_count;
     char time_min[TIMESTAMP_TEXT_LENGTH + 1]; // such texts sort like their times

@@ -5,6 +5,7 @@
 
 #include <inttypes.h>
 
+#include "client-cli/common/dots.h"
 #include "client-cli/common/views.h"
 #include "client-cli/consume/globs.h"
 
@@ -33,7 +34,7 @@ static bool count_page(struct weir *weir, const char *pattern, const struct glob
 struct waiting_timers waiting_timers_count(struct weir *weir, const struct patterns *patterns)
 {
     struct waiting_timers timers = {0};
-    struct globs globs = {0};
+    struct globs globs = {.dots = dots_of_client(weir)};
     struct reason ignored;
     bool goes_on = true;
     for (size_t i = 0; goes_on && i < patterns->count; i++) {

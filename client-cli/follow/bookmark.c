@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "client-cli/common/answer.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/common/position_check.h"
 #include "client-cli/common/views.h"
 #include "proto/model/reading/resume_cursor.h"
@@ -37,9 +38,27 @@ static struct key encode_owner(const struct bookmark_owner *owner)
     } else if (owner->kind == BOOKMARK_PROCESSOR) {
         snprintf(key.text, sizeof key.text, PROCESSOR_OWNER_PREFIX "%08" PRIx32, owner->number);
     } else {
-        assert(owner->kind == BOOKMARK_HALTED_LINK);
+        assert(owner->kind == BOOKMARK_HALTED_LINK && owner->dots == DOTS_SKIPPED);
+    }
+    if (owner->dots != DOTS_SKIPPED) {
+        size_t length = strlen(key.text);
+        snprintf(key.text + length, sizeof key.text - length, OWNER_DOTS_SUFFIX);
     }
     return key;
+}
+
+static struct bytes owner_without_dots(const char *key)
+{
+    size_t length = strlen(key);
+    size_t suffix = strlen(OWNER_DOTS_SUFFIX);
+    bool has_suffix = length > suffix && strcmp(key + length - suffix, OWNER_DOTS_SUFFIX) == 0;
+    return bytes_of(key, has_suffix ? length - suffix : length);
+}
+
+enum dot_rule bookmark_dots(const struct weir_definition *definition)
+{
+    const char *key = definition->key_attribute;
+    return key && owner_without_dots(key).length < strlen(key) ? DOTS_MATCHED : DOTS_SKIPPED;
 }
 
 bool bookmark_is_of_processor(const struct weir_definition *definition)
@@ -55,7 +74,8 @@ struct bookmark_owner bookmark_link_owner(const struct weir_definition *definiti
         return (struct bookmark_owner){.kind = BOOKMARK_UNOWNED};
     }
     struct bookmark_owner owner = {.kind = BOOKMARK_NOT_A_LINK,
-                                   .is_catching_up = strstr(key, LINK_OWNER_OLDER) != NULL};
+                                   .is_catching_up = strstr(key, LINK_OWNER_OLDER) != NULL,
+                                   .dots = bookmark_dots(definition)};
     if (strncmp(key, LINK_OWNER_PREFIX, strlen(LINK_OWNER_PREFIX)) == 0) {
         owner.kind = strcmp(key, LINK_OWNER_HALTED) == 0 ? BOOKMARK_HALTED_LINK : BOOKMARK_LINK;
         snprintf(owner.id, sizeof owner.id, "%.*s", WEIR_UUID_TEXT_SIZE - 1,
@@ -85,7 +105,8 @@ static struct weir_definition define(const struct bookmark *bookmark, struct key
 
 static bool has_owner_of(const struct weir_definition *a, const struct weir_definition *b)
 {
-    return a->key_attribute && strcmp(a->key_attribute, b->key_attribute) == 0;
+    return a->key_attribute &&
+           bytes_equal(owner_without_dots(a->key_attribute), owner_without_dots(b->key_attribute));
 }
 
 static bool has_patterns_of(const struct weir_definition *a, const struct weir_definition *b)
@@ -168,6 +189,7 @@ int bookmark_replace(const struct bookmark *bookmark, struct weir *weir,
     wanted.start_cursor = cursor;
     bool exists = row != NULL;
     bool stays = exists && has_owner_of(row->definition, &wanted) &&
+                 bookmark_dots(row->definition) == bookmark->owner.dots &&
                  has_patterns_of(&wanted, row->definition) &&
                  (is_archive_or_backup(bookmark) || has_patterns_of(row->definition, &wanted));
     // The check comes last: the client repeats a question at another node, but not the change.
@@ -184,7 +206,12 @@ int bookmark_replace(const struct bookmark *bookmark, struct weir *weir,
             return outcome;
         }
     }
-    return bookmark_create(bookmark->name, weir, &wanted, reason);
+    // A rebuild reads by another rule than that of the bookmark which it holds.
+    enum weir_dots reading = weir_get_dots(weir);
+    weir_set_dots(weir, dots_to(bookmark->owner.dots));
+    outcome = bookmark_create(bookmark->name, weir, &wanted, reason);
+    weir_set_dots(weir, reading);
+    return outcome;
 }
 
 static int write_own(const struct bookmark *bookmark, struct weir *weir, const char *cursor,

@@ -5,6 +5,7 @@
 #include "client-cli/common/option_values.h"
 #include "client/weir.h"
 #include "proto/base/bookmark_name.h"
+#include "proto/model/reading/glob.h"
 
 enum bookmark_kind {
     BOOKMARK_UNOWNED, // made by hand, or by a link that recorded no owner
@@ -21,6 +22,7 @@ struct bookmark_owner {
     char id[WEIR_UUID_TEXT_SIZE]; // of a link's target, or of an archive
     uint32_t number;              // of a backup or a processor
     bool is_catching_up;          // a link copies older events
+    enum dot_rule dots;           // by which the follower reads, and so that of the patterns
 };
 
 struct bookmark {
@@ -34,9 +36,12 @@ struct bookmark {
 // Decodes the owner of a subscription, as far as a link must know it.
 struct bookmark_owner bookmark_link_owner(const struct weir_definition *definition);
 
+// Returns the rule of the follower that owns the subscription.
+enum dot_rule bookmark_dots(const struct weir_definition *definition);
+
 bool bookmark_is_of_processor(const struct weir_definition *definition);
 
-// Whether the subscription has this bookmark's owner.
+// Whether the subscription has this bookmark's owner, with either rule.
 bool bookmark_is_own(const struct bookmark *bookmark, const struct weir_definition *found);
 
 // These functions wait for a limited time. They return 0, WEIR_WOKEN, or an error with a reason.
@@ -46,7 +51,7 @@ int bookmark_read(const char *name, struct weir *weir, const struct weir_subscri
                   struct reason *reason) MUST_CHECK;
 
 // Moves the bookmark to the cursor, also backwards, or creates it there. A bookmark with other
-// patterns is replaced. ERR_LOCKED: it has another owner.
+// patterns or another rule is replaced. ERR_LOCKED: it has another owner.
 int bookmark_write(const struct bookmark *bookmark, struct weir *weir, const char *cursor,
                    struct reason *reason) MUST_CHECK;
 

@@ -3,6 +3,7 @@
 
 #include "client/weir.h"
 #include "proto/model/events/version_vector.h"
+#include "proto/model/reading/glob.h"
 #include "proto/model/reading/position_resume.h"
 
 enum { LINK_FORMER_MAX = FORMER_CLUSTERS_MAX, LINK_STUCK_SIZE = 480 };
@@ -16,6 +17,7 @@ struct link_cluster {
     bool may_lack_seals;
     bool may_lack_former;              // the node is catching up, and cannot tell yet
     uint64_t restore_counter;          // as in struct weir_connection
+    enum dot_rule dots;                // for a follower that begins here
     const struct version_vector *held; // of a target, when its position was read; or NULL
 };
 

@@ -11,6 +11,7 @@
 
 #include "client-cli/common/answer.h"
 #include "client-cli/common/clock.h"
+#include "client-cli/common/dots.h"
 #include "proto/base/message.h"
 #include "proto/model/access/token.h"
 
@@ -115,6 +116,7 @@ static int take_cluster(struct link_end *end)
     *cluster = (struct link_cluster){.may_lack_former = connection->may_lack_former,
                                      .may_lack_seals = connection->may_lack_seals,
                                      .restore_counter = connection->restore_counter,
+                                     .dots = dots_of_client(end->weir),
                                      .held = &end->held};
     snprintf(cluster->id, sizeof cluster->id, "%s", connection->cluster);
     for (size_t i = 0; i < connection->former_clusters_count && i < LINK_FORMER_MAX; i++) {

@@ -6,6 +6,7 @@
 
 #include <stdio.h>
 
+#include "client-cli/common/dots.h"
 #include "client-cli/common/export_marks.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/common/views.h"
@@ -42,8 +43,9 @@ static bool has_prefix(const char *name, const char *prefix)
 }
 
 static int add_readers(struct import_undo *undo, const char *name,
-                       const struct weir_definition *definition, struct reason *reason)
+                       const struct weir_subscription_row *row, struct reason *reason)
 {
+    const struct weir_definition *definition = row->definition;
     if (!has_prefix(name, LINK_BOOKMARK_PREFIX) && !has_prefix(name, ARCHIVE_BOOKMARK_PREFIX)) {
         return 0;
     }
@@ -51,7 +53,8 @@ static int add_readers(struct import_undo *undo, const char *name,
         struct undo_reader reader = {0};
         snprintf(reader.bookmark, sizeof reader.bookmark, "%s", name);
         utf8_clean(reader.bookmark);
-        int err = glob_compile(bytes_of_text(definition->patterns[i]), &reader.glob, reason);
+        int err = glob_compile_with(bytes_of_text(definition->patterns[i]), dots_of_row(row),
+                                    &reader.glob, reason);
         if (err != 0) {
             return err;
         }
@@ -80,7 +83,7 @@ static int load_readers(struct import_undo *undo, struct reason *reason)
             has_more = result->has_more;
             snprintf(last, sizeof last, "%.*s", (int)row->name.length,
                      (const char *)row->name.data);
-            int err = add_readers(undo, last, row->definition, reason);
+            int err = add_readers(undo, last, row, reason);
             if (err != 0) {
                 return err;
             }

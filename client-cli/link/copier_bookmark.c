@@ -59,7 +59,8 @@ struct bookmark_owner copier_bookmark_owner(const struct copier *copier)
     size_t restores = copier->config.is_target_remote ? target->former_count : 0;
     restores = restores < LINK_FORMER_MAX / 2 ? restores : LINK_FORMER_MAX / 2;
     struct bookmark_owner owner = {.kind = BOOKMARK_LINK,
-                                   .is_catching_up = copier->stored.is_catching_up};
+                                   .is_catching_up = copier->stored.is_catching_up,
+                                   .dots = copier->next.dots};
     memcpy(owner.id, restores > 0 ? target->former[restores - 1] : target->id, sizeof owner.id);
     return owner;
 }

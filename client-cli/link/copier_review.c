@@ -20,7 +20,8 @@
 
 static bool overlaps_present(const struct copier *copier, const struct link_coverage_entry *entry)
 {
-    return link_coverage_may_overlap(entry, copier->config.patterns, copier->config.patterns_count);
+    return link_coverage_may_overlap(entry, copier->config.patterns, copier->config.patterns_count,
+                                     copier->next.dots);
 }
 
 int copier_review_remember(struct copier *copier, const char *patterns, const char *cursor)

@@ -132,6 +132,7 @@ static int inherit_stored(struct copier *copier)
     copier->next.history = stored->history;
     stored->history = (struct link_history){0};
     copier->next.report = stored->report;
+    link_position_set_dots(&copier->next, stored->dots);
     return copier->config.is_reset
                ? copier_review_remember(copier, stored->patterns, stored->cursor)
                : 0;
@@ -229,6 +230,12 @@ static int take_position(struct copier *copier, const struct weir_event *event,
 static void say_first_run(struct copier *copier)
 {
     const struct copier_config *config = &copier->config;
+    if (link_position_skips_dots(&copier->next)) {
+        copier_say(
+            copier, COPIER_WARNING,
+            "the source's format is below 5, so this link's wildcards will always skip names "
+            "such as /files/.env. To copy them, give them a pattern of their own, or use '**'");
+    }
     if (strcmp(config->start, "the beginning") == 0) {
         copier_say_once(copier, COPIER_REMARK, "the target has no position; starting at %s",
                         config->start);
@@ -275,6 +282,7 @@ static int begin_at_start(struct copier *copier, const struct weir_event *replac
     copier->step = COPIER_READ_BOOKMARK;
     copier->other_source[0] = '\0';
     link_coverage_deinit(&copier->next.earlier);
+    link_position_set_dots(&copier->next, copier->source.dots);
     int err = replaced ? read_replaced(copier, replaced) : 0;
     return err != 0 ? err : copier_set_text(&copier->next.cursor, NULL);
 }
@@ -286,6 +294,7 @@ static int replace_removed(struct copier *copier, uint64_t version, struct insta
                         "the position at the target was removed; this process still knows it. Keep "
                         "policies and `weir rm' away from " LINK_FOLDER);
         copier->step = COPIER_SUBSCRIBE;
+        link_position_set_dots(&copier->next, copier->stored.dots);
         return check_stored(copier, now)
                    ? copier_set_text(&copier->next.cursor, copier->stored.cursor)
                    : 0;
@@ -364,6 +373,7 @@ static int go_on_from_bookmark(struct copier *copier, const struct copier_bookma
                         "the events of the last minute may be copied twice. Keep policies and "
                         "`weir rm' away from " LINK_FOLDER);
     }
+    link_position_set_dots(&copier->next, bookmark->owner.dots);
     if (copier_review_remember(copier, bookmark->patterns, bookmark->cursor) != 0 ||
         copier_set_text(&copier->next.cursor, bookmark->cursor) != 0) {
         return ERR_MEMORY;

@@ -8,6 +8,7 @@
 #include <sys/random.h>
 
 #include "client-cli/common/clock.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/views.h"
 #include "client-cli/follow/attempts.h"
@@ -427,6 +428,9 @@ static int check_rights(struct direction *direction)
 
 static int do_step(struct direction *direction)
 {
+    if (direction->source.weir) {
+        weir_set_dots(direction->source.weir, dots_to(direction->copier.next.dots));
+    }
     switch (direction->copier.step) {
     case COPIER_CONNECT:
         return connect_ends(direction);

@@ -11,10 +11,10 @@
 #include "client-cli/common/option_values.h"
 #include "client-cli/common/pattern_hint.h"
 #include "client-cli/common/unit_status.h"
+#include "client-cli/common/views.h"
 #include "client-cli/follow/link_end.h"
 #include "client-cli/link/direction.h"
 #include "client-cli/link/link_list.h"
-#include "proto/model/reading/glob.h"
 
 enum { ACTION_RUN, ACTION_RESET, ACTION_LIST };
 enum { SEND, RECEIVE, DIRECTIONS_COUNT };
@@ -361,43 +361,15 @@ static int check_files(const struct connection_options *connection)
     return 0;
 }
 
-// Returns whether the pattern is '**' or means the same.
-static bool inspect_pattern(const char *pattern, bool *has_wildcards_out)
+static void tell_skipped_names(const char *name, const char *word, const struct patterns *patterns)
 {
-    struct glob *glob;
-    if (glob_compile(bytes_of_text(pattern), &glob, NULL) != 0) {
-        return false;
-    }
-    bool is_exact;
-    (void)glob_prefix(glob, &is_exact);
-    *has_wildcards_out = !is_exact;
-    bool is_everything = glob_is_everything(glob);
-    glob_free(glob);
-    return is_everything;
-}
-
-static void tell_skipped_names(const struct cli *cli, const char *name, const char *word,
-                               const struct patterns *patterns)
-{
-    const char *example = NULL;
-    for (size_t i = 0; i < patterns->count; i++) {
-        bool has_wildcards = false;
-        if (inspect_pattern(patterns->texts[i], &has_wildcards)) {
-            return;
-        }
-        if (has_wildcards && (!example || strcmp(patterns->texts[i], "/**") == 0)) {
-            example = patterns->texts[i];
-        }
-    }
-    if (example && strcmp(example, "/**") == 0) {
-        cli_say("link %s, %s: '/**' does not copy everything. It skips name parts that begin with "
-                "a dot, such as /files/.env, and names without a leading slash, such as the Redis "
-                "key orders:eu. To copy all namespaces, use '**'",
+    const char *const *texts = patterns->texts;
+    if (texts_contain(texts, patterns->count, "/**") &&
+        !texts_contain(texts, patterns->count, "**") &&
+        !texts_contain(texts, patterns->count, "/**/*")) {
+        cli_say("link %s, %s: '/**' skips names without a leading slash, such as the Redis key "
+                "orders:eu. To copy all namespaces, use '**'",
                 name, word);
-    } else if (example && !cli->connection.is_quiet) {
-        cli_say("link %s, %s: the wildcards of '%s' skip name parts that begin with a dot, such as "
-                ".env. Those namespaces need a pattern of their own, or '**'",
-                name, word, example);
     }
 }
 
@@ -414,8 +386,8 @@ static int run_command(struct cli *cli, int argc, char **argv)
     if (check_files(&cli->connection) != 0 || check_files(&options.remote) != 0) {
         return STATUS_FAILURE;
     }
-    tell_skipped_names(cli, options.name, "send", &options.patterns[SEND]);
-    tell_skipped_names(cli, options.name, "receive", &options.patterns[RECEIVE]);
+    tell_skipped_names(options.name, "send", &options.patterns[SEND]);
+    tell_skipped_names(options.name, "receive", &options.patterns[RECEIVE]);
     for (size_t i = 0; i < DIRECTIONS_COUNT; i++) {
         pattern_hint(cli, options.patterns[i].texts, options.patterns[i].count);
     }

@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include "client-cli/common/views.h"
-#include "proto/model/reading/glob.h"
 #include "proto/model/reading/resume_cursor.h"
 
 void link_coverage_remove(struct link_coverage *coverage, size_t index)
@@ -58,7 +57,8 @@ static int add_pattern(struct link_coverage *coverage, struct bytes pattern,
     entry += coverage->count++;
     *entry = (struct link_coverage_entry){.pattern =
                                               strndup((const char *)pattern.data, pattern.length)};
-    int err = entry->pattern ? glob_compile(pattern, &entry->glob, reason) : ERR_MEMORY;
+    int err = entry->pattern ? glob_compile_with(pattern, coverage->dots, &entry->glob, reason)
+                             : ERR_MEMORY;
     if (err != 0) {
         link_coverage_remove(coverage, coverage->count - 1);
         return err;
@@ -110,7 +110,8 @@ bool link_coverage_includes(const struct link_coverage *coverage, struct weir_by
 {
     struct glob *glob = NULL;
     struct version_vector vector = {0};
-    bool is_valid = coverage->count > 0 && glob_compile(bytes_from(pattern), &glob, NULL) == 0 &&
+    bool is_valid = coverage->count > 0 &&
+                    glob_compile_with(bytes_from(pattern), coverage->dots, &glob, NULL) == 0 &&
                     resume_cursor_parse(bytes_of_text(cursor), &vector, NULL, NULL) == 0;
     bool is_included = false;
     for (size_t i = 0; is_valid && !is_included && i < coverage->count; i++) {
@@ -127,7 +128,7 @@ int link_coverage_find(const struct link_coverage *coverage, const char *pattern
                        struct version_vector *cursor)
 {
     struct glob *glob = NULL;
-    int err = glob_compile(bytes_of_text(pattern), &glob, NULL);
+    int err = glob_compile_with(bytes_of_text(pattern), coverage->dots, &glob, NULL);
     for (size_t i = 0; err == 0 && i < coverage->count; i++) {
         const struct link_coverage_entry *entry = &coverage->entries[i];
         if (strcmp(entry->pattern, pattern) == 0 || glob_covers(entry->glob, glob)) {
@@ -139,12 +140,12 @@ int link_coverage_find(const struct link_coverage *coverage, const char *pattern
 }
 
 bool link_coverage_may_overlap(const struct link_coverage_entry *entry, const char *const *patterns,
-                               size_t count)
+                               size_t count, enum dot_rule dots)
 {
     bool may_overlap = false;
     for (size_t i = 0; !may_overlap && i < count; i++) {
         struct glob *glob = NULL;
-        may_overlap = glob_compile(bytes_of_text(patterns[i]), &glob, NULL) != 0 ||
+        may_overlap = glob_compile_with(bytes_of_text(patterns[i]), dots, &glob, NULL) != 0 ||
                       glob_may_overlap(entry->glob, glob);
         glob_free(glob);
     }

@@ -3,6 +3,7 @@
 
 #include "client/weir.h"
 #include "proto/model/events/version_vector.h"
+#include "proto/model/reading/glob.h"
 
 enum { LINK_COVERAGE_ENTRIES_MAX = 256 }; // a further pattern replaces the oldest
 
@@ -16,6 +17,7 @@ struct link_coverage_entry {
 struct link_coverage {
     struct link_coverage_entry *entries;
     size_t count;
+    enum dot_rule dots; // of all patterns, also those in questions; link_coverage_deinit keeps it
 };
 
 void link_coverage_deinit(struct link_coverage *coverage);
@@ -42,7 +44,7 @@ int link_coverage_find(const struct link_coverage *coverage, const char *pattern
 
 // False if it is certain that no namespace matches both the entry and one of the patterns.
 bool link_coverage_may_overlap(const struct link_coverage_entry *entry, const char *const *patterns,
-                               size_t count);
+                               size_t count, enum dot_rule dots);
 
 // Raises the cursor to all entries, and returns it as a text that the caller frees. That is NULL if
 // no entry is above the cursor. ERR_MEMORY.

@@ -53,6 +53,8 @@ static int print_report(struct output *output, const struct link_position *posit
     const struct link_report *report = &position->report;
     if ((position->is_catching_up &&
          output_text(output, "\n  catching up with the older events of new patterns") != 0) ||
+        (link_position_skips_dots(position) &&
+         output_text(output, "\n  skips leading dots") != 0) ||
         (report->is_unmatched && output_text(output, "\n  no event has matched yet") != 0) ||
         (report->skipped > 0 &&
          output_text(output, "\n  skipped %" PRIu64 " event%s", report->skipped,

@@ -11,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "client-cli/common/dots.h"
 #include "proto/base/link_folder.h"
 #include "proto/base/message.h"
 #include "proto/base/utf8.h"
@@ -32,6 +33,23 @@ void link_position_deinit(struct link_position *position)
     link_coverage_deinit(&position->earlier);
     link_history_deinit(&position->history);
     *position = (struct link_position){0};
+}
+
+void link_position_set_dots(struct link_position *position, enum dot_rule dots)
+{
+    position->dots = position->earlier.dots = dots;
+}
+
+bool link_position_skips_dots(const struct link_position *position)
+{
+    for (const char *line = position->patterns; *line;) {
+        size_t length = strcspn(line, "\n");
+        if (glob_pattern_skips_dots(bytes_of(line, length), position->dots)) {
+            return true;
+        }
+        line += length + 1;
+    }
+    return false;
 }
 
 static int append_line(struct buffer *lines, struct bytes text)
@@ -98,6 +116,16 @@ static int read_report_member(struct link_report *report, struct bytes name, str
     return 0;
 }
 
+// The rule is read first, because `earlier` needs it.
+static int read_dots(void *context, struct bytes name, struct bytes value)
+{
+    if (bytes_equal(name, bytes_of_text("patterns")) &&
+        bytes_equal(value, bytes_of_text(DOTS_MATCHED_MARK))) {
+        link_position_set_dots(context, DOTS_MATCHED);
+    }
+    return 0;
+}
+
 static int read_member(void *context, struct bytes name, struct bytes value)
 {
     struct position_reader *reader = context;
@@ -110,7 +138,8 @@ static int read_member(void *context, struct bytes name, struct bytes value)
         return position->cursor ? 0 : ERR_MEMORY;
     }
     if (bytes_equal(name, bytes_of_text("patterns"))) {
-        bool is_real = !bytes_equal(value, bytes_of_text(CATCHING_UP_PATTERN));
+        bool is_real = !bytes_equal(value, bytes_of_text(CATCHING_UP_PATTERN)) &&
+                       !bytes_equal(value, bytes_of_text(DOTS_MATCHED_MARK));
         return is_real ? append_line(&reader->patterns, value) : 0;
     }
     if (bytes_equal(name, bytes_of_text("earlier"))) {
@@ -165,7 +194,10 @@ int link_position_parse(struct bytes data, struct link_position *position, struc
     assert(!position->cursor && !position->patterns);
     struct position_reader reader = {.position = position, .reason = reason};
     position->heartbeat_ms = LINK_HEARTBEAT_MS_DEFAULT;
-    int err = json_members_read(data, read_member, &reader, reason);
+    int err = json_members_read(data, read_dots, position, reason);
+    if (err == 0) {
+        err = json_members_read(data, read_member, &reader, reason);
+    }
     position->patterns = steal_text(&reader.patterns);
     if (err != 0 || !position->patterns) {
         return err != 0 ? err : ERR_MEMORY;
@@ -197,7 +229,7 @@ static void write_report(const struct link_report *report, struct json_writer *t
 }
 
 static void write_members(const struct link_position *position, const char *former_cursor,
-                          struct json_writer *to)
+                          bool marks_dots, struct json_writer *to)
 {
     json_write_field(to, "\"source\":", bytes_of_text(position->source));
     json_write_field(
@@ -209,7 +241,7 @@ static void write_members(const struct link_position *position, const char *form
         json_write_field(to, line == position->patterns ? "" : ",", bytes_of(line, length));
         line += length + 1;
     }
-    json_write(to, "]");
+    json_write(to, marks_dots ? ",\"" DOTS_MATCHED_MARK "\"]" : "]");
     json_write_field(to, ",\"into\":", bytes_of_text(position->into));
     json_write_field(to, ",\"run\":", bytes_of_text(position->run));
     if (position->stuck[0]) {
@@ -249,7 +281,7 @@ void link_position_write(const struct link_position *position, struct json_write
         to->err = ERR_MEMORY;
     }
     json_write(to, "{");
-    write_members(position, former_cursor, to);
+    write_members(position, former_cursor, position->dots != DOTS_SKIPPED, to);
     if (former_cursor) {
         json_write_field(to, ",\"older_cursor\":", bytes_of_text(position->cursor));
     }
@@ -264,7 +296,8 @@ void link_position_write(const struct link_position *position, struct json_write
 
 void link_position_write_row(const struct link_position *position, struct json_writer *to)
 {
-    write_members(position, NULL, to);
+    write_members(position, NULL, false, to);
+    json_write(to, link_position_skips_dots(position) ? ",\"skips_leading_dots\":true" : "");
     json_write(to, position->is_catching_up ? ",\"catching_up\":true" : "");
 }
 

@@ -32,6 +32,7 @@ struct link_position {
     char source[WEIR_UUID_TEXT_SIZE];   // the cluster to which the cursor belongs
     char *cursor;                       // all events up to it are copied
     char *patterns;                     // sorted, and each followed by a line feed
+    enum dot_rule dots;                 // of the patterns; see link_position_set_dots
     char into[NAMESPACE_BYTES_MAX + 1]; // the prefix of the copies' namespaces
     char run[LINK_RUN_SIZE];            // the process that wrote it; empty after a reset
     char stuck[LINK_STUCK_SIZE];        // why the link cannot go on; empty if it can
@@ -51,6 +52,12 @@ struct link_position {
 };
 
 void link_position_deinit(struct link_position *position);
+
+// Sets the rule of the patterns, and of those that are added to `earlier`.
+void link_position_set_dots(struct link_position *position, enum dot_rule dots);
+
+// Whether a pattern misses names because the link has the old rule.
+bool link_position_skips_dots(const struct link_position *position);
 
 // Reads the data of an event into an empty position, which must be deinitialised in any case.
 // Unknown members are ignored. ERR_INVALID or ERR_LIMIT with a reason, ERR_MEMORY.

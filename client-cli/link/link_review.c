@@ -68,7 +68,7 @@ static int count_pattern(struct link_end *source, struct count *count, const cha
 
 static int count_passed(struct link_end *source, struct copier *copier)
 {
-    struct count count = {.copier = copier};
+    struct count count = {.copier = copier, .read.dots = copier->next.dots};
     int outcome = 0;
     for (size_t i = 0; outcome == 0 && i < copier->config.patterns_count; i++) {
         const char *pattern = copier->config.patterns[i];

@@ -81,7 +81,7 @@ static int judge_pattern(struct link_rights *rights, const char *pattern,
                          const struct link_copy *copy)
 {
     struct glob *glob;
-    if (glob_compile(bytes_of_text(pattern), &glob, NULL) != 0) {
+    if (glob_compile_with(bytes_of_text(pattern), rights->copier->next.dots, &glob, NULL) != 0) {
         return ERR_MEMORY;
     }
     const char *name = link_copy_original_name(copy, &rights->copier->config.rules);

@@ -122,7 +122,7 @@ static void check_handler(const struct run_options *options, struct option_parse
     command_parse(&command_exec, &scratch, (int)stage->arguments_count - 1,
                   (char **)stage->arguments + 1, &exec);
     struct replier replier = {.options = &exec.reply};
-    replier_check(&replier, &exec.definition.definition);
+    replier_check(&replier, &exec.definition.definition, DOTS_MATCHED);
     replier_deinit(&replier);
     if (replier.err != 0) {
         option_refuse(parser, "%s", replier.reason.text);
@@ -138,7 +138,7 @@ static void check_lines(const struct run_options *options, struct option_parser 
     }
     struct glob *glob;
     struct reason reason;
-    if (glob_compile(bytes_of_text(input), &glob, &reason) != 0) {
+    if (glob_compile_with(bytes_of_text(input), DOTS_MATCHED, &glob, &reason) != 0) {
         argp_failure(parser->state, STATUS_FAILURE, 0, "--input: %s", reason.text);
         return;
     }

@@ -14,7 +14,7 @@ struct search {
     const struct cli *cli; // NULL: ask only this node, and say nothing if it cannot answer
     struct weir *weir;
     struct weir_bytes name;
-    const struct weir_definition **definition_out;
+    const struct weir_subscription_row **row_out;
 };
 
 // Returns 0 or the exit status.
@@ -49,7 +49,7 @@ static int search_page(const struct search *search, struct weir_bytes after,
         int order = memcmp(row->name.data, name.data, shorter);
         buffer_clear(last_out);
         if (order == 0 && row->name.length == name.length) {
-            *search->definition_out = row->definition;
+            *search->row_out = row;
             return 0;
         }
         if (order > 0 || (order == 0 && row->name.length > name.length)) {
@@ -65,11 +65,11 @@ static int search_page(const struct search *search, struct weir_bytes after,
     return 0;
 }
 
-int definition_find(const struct cli *cli, struct weir *weir, const char *name,
-                    const struct weir_definition **definition_out)
+int definition_find_row(const struct cli *cli, struct weir *weir, const char *name,
+                        const struct weir_subscription_row **row_out)
 {
-    struct search search = {cli, weir, weir_text(name), definition_out};
-    *definition_out = NULL;
+    struct search search = {cli, weir, weir_text(name), row_out};
+    *row_out = NULL;
     struct weir_bytes after = search.name;
     struct buffer last = {0};
     do { // all but the last character
@@ -80,6 +80,15 @@ int definition_find(const struct cli *cli, struct weir *weir, const char *name,
         status = search_page(&search, bytes_to(buffer_bytes(&last)), &last);
     }
     buffer_deinit(&last);
+    return status;
+}
+
+int definition_find(const struct cli *cli, struct weir *weir, const char *name,
+                    const struct weir_definition **definition_out)
+{
+    const struct weir_subscription_row *row;
+    int status = definition_find_row(cli, weir, name, &row);
+    *definition_out = row ? row->definition : NULL;
     return status;
 }
 

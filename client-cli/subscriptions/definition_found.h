@@ -5,10 +5,12 @@
 #include "client/weir.h"
 #include "proto/model/subscriptions/retry_backoff.h"
 
-// Finds the subscription's definition, which is valid until the next call of the client, or NULL.
-// Returns 0, or prints the cause and returns the exit status.
+// Finds the subscription's definition or row, which is valid until the next call of the client, or
+// NULL. Returns 0, or prints the cause and returns the exit status.
 int definition_find(const struct cli *cli, struct weir *weir, const char *name,
                     const struct weir_definition **definition_out);
+int definition_find_row(const struct cli *cli, struct weir *weir, const char *name,
+                        const struct weir_subscription_row **row_out);
 
 // The same, but returns NULL in silence if the connected node cannot answer now.
 const struct weir_definition *definition_peek(struct weir *weir, const char *name);

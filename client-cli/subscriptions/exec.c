@@ -408,18 +408,19 @@ static void on_tuning(struct exec *exec, const struct weir_definition *definitio
 // The key of the subscription, or the one that it will have. 0 or the exit status.
 static int ask_key(struct exec *exec)
 {
+    struct weir *weir = exec->member.weir;
     exec->key = exec->options->definition.definition.key;
     exec->is_key_assumed = true;
     if (!exec->options->is_existing) {
-        replier_check(&exec->replier, &exec->options->definition.definition);
+        replier_check(&exec->replier, &exec->options->definition.definition, dots_of_client(weir));
     }
-    const struct weir_definition *found;
-    int status = definition_find(exec->cli, exec->member.weir, exec->options->subscription, &found);
-    if (found) {
-        on_tuning(exec, found);
-        exec->key = found->key;
+    const struct weir_subscription_row *row;
+    int status = definition_find_row(exec->cli, weir, exec->options->subscription, &row);
+    if (row) {
+        on_tuning(exec, row->definition);
+        exec->key = row->definition->key;
         exec->is_key_assumed = false;
-        replier_check(&exec->replier, found);
+        replier_check(&exec->replier, row->definition, dots_of_row(row));
     }
     if (status == 0 && exec->replier.err != 0) {
         cli_say("%s", exec->replier.reason.text);

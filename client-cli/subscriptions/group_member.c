@@ -73,7 +73,8 @@ int group_member_attach(struct group_member *member, const struct weir_attach_op
     assert(member->places_count < GROUP_MEMBER_PLACES_MAX);
     if (options->definition && own_filter_is_empty(&member->filter)) {
         struct reason reason = {0};
-        int err = own_filter_init(&member->filter, options->definition, &reason);
+        // Only the subscription knows its rule for dots, so the wider rule is taken.
+        int err = own_filter_init(&member->filter, options->definition, DOTS_MATCHED, &reason);
         if (err) {
             return cli_fail(err, reason.text[0] != '\0' ? reason.text : err_text(err));
         }

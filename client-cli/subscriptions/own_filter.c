@@ -10,7 +10,7 @@ static const char OPTION_ATTRIBUTE[] = "--attr";
 static const char OPTION_ANY_ATTRIBUTE[] = "--attr-any";
 
 int own_filter_init(struct own_filter *filter, const struct weir_definition *definition,
-                    struct reason *reason)
+                    enum dot_rule dots, struct reason *reason)
 {
     *filter = (struct own_filter){0};
     const size_t patterns_count = definition->patterns_count;
@@ -25,7 +25,8 @@ int own_filter_init(struct own_filter *filter, const struct weir_definition *def
         bool is_name = i >= patterns_count;
         const char *text =
             is_name ? definition->names[i - patterns_count] : definition->patterns[i];
-        entries[i] = (struct filter_entry){.text = bytes_of_text(text), .is_exact = is_name};
+        entries[i] =
+            (struct filter_entry){.text = bytes_of_text(text), .is_exact = is_name, .dots = dots};
     }
     filter->has_names = count > 0;
     filter->matches_count = matches_of_definition(definition, filter->matches);

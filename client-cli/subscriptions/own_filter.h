@@ -16,7 +16,7 @@ struct own_filter {
 
 // Call own_filter_deinit also after a failure. ERR_LIMIT, or an error of filter_new.
 int own_filter_init(struct own_filter *filter, const struct weir_definition *definition,
-                    struct reason *reason) MUST_CHECK;
+                    enum dot_rule dots, struct reason *reason) MUST_CHECK;
 void own_filter_deinit(struct own_filter *filter);
 
 static inline bool own_filter_is_empty(const struct own_filter *filter)

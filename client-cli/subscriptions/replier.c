@@ -122,10 +122,11 @@ static int check_sample(struct replier *replier, struct bytes name)
     return check_outcomes(replier, reply);
 }
 
-static int check_definition(struct replier *replier, const struct weir_definition *definition)
+static int check_definition(struct replier *replier, const struct weir_definition *definition,
+                            enum dot_rule dots)
 {
     struct reason reason;
-    int err = own_filter_init(&replier->filter, definition, &reason);
+    int err = own_filter_init(&replier->filter, definition, dots, &reason);
     if (err == ERR_MEMORY) {
         return lack_memory(replier);
     }
@@ -144,10 +145,11 @@ static int check_definition(struct replier *replier, const struct weir_definitio
     return err;
 }
 
-void replier_check(struct replier *replier, const struct weir_definition *definition)
+void replier_check(struct replier *replier, const struct weir_definition *definition,
+                   enum dot_rule dots)
 {
     replier_deinit(replier);
-    replier->err = replier->options->is_on ? check_definition(replier, definition) : 0;
+    replier->err = replier->options->is_on ? check_definition(replier, definition, dots) : 0;
 }
 
 // --- Replies -----------------------------------------------------------------------------------

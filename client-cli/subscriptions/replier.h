@@ -2,6 +2,7 @@
 // subscription does not receive them.
 #pragma once
 
+#include "client-cli/common/dots.h"
 #include "client-cli/subscriptions/job.h"
 #include "client-cli/subscriptions/own_filter.h"
 
@@ -23,7 +24,8 @@ struct replier {
 void replier_deinit(struct replier *replier);
 
 // Remembers the subscription's selection instead of an earlier one, and sets `err` and `reason`.
-void replier_check(struct replier *replier, const struct weir_definition *definition);
+void replier_check(struct replier *replier, const struct weir_definition *definition,
+                   enum dot_rule dots);
 
 // Copies the parts of the event that its reply needs into the job. Returns WEIR_ERR_INVALID if the
 // subscription would receive that reply, or WEIR_ERR_MEMORY.

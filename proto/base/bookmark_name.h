@@ -11,6 +11,8 @@
 #define BACKUP_RUN_PREFIX "weir-backup-" // before a random number: the client name of one run
 #define PROCESSOR_BOOKMARK_PREFIX "process."
 #define PROCESSOR_OWNER_PREFIX "processor-" // likewise
+// Ends the owner if wildcards match leading dots, so older programs do not move such a bookmark.
+#define OWNER_DOTS_SUFFIX "-dots"
 
 // Markers of a webhook's outage, and of a connector's position at a full node. They follow the name
 // of a processor's bookmark; the names of projections and connectors have no dots.

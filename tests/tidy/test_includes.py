@@ -205,6 +205,7 @@ TABLE = {
     "client-cli/follow": COMMAND
     + model("subscriptions/retry_backoff")  # the pauses between attempts
     + model("access/token")  # a token file is checked before the first attempt
+    + model("reading/glob")  # a bookmark has its follower's rule for dots
     + model("reading/resume_cursor", "events/version_vector"),  # bookmarks are cursors
     "client-cli/archive": FOLLOWER
     + ["client-cli/bucket/bucket.h"]
@@ -252,7 +253,7 @@ TABLE = {
     + model("numbered/number_page")  # --backwards pages as the node's front ends do
     + model("events/event_id")  # --until stops before the next id
     + ["client-cli/archive/"]
-    + model("reading/attribute_match", "removal/ttl")  # replay
+    + model("reading/attribute_match", "removal/ttl", "removal/accounted")  # replay
     + model("reading/resume_cursor", "cluster/uuid")  # the side files of an old cursor file
     + model("numbered/numbered", "events/version_vector"),  # the cursor of a barrier
     "client-cli/import": COPYING_COMMAND

@@ -12,6 +12,7 @@
 #include <sys/param.h>
 
 #include "client-cli/common/answer.h"
+#include "client-cli/common/dots.h"
 #include "client-cli/common/link_name.h"
 #include "client-cli/connect/pattern_changes.h"
 #include "client-cli/follow/bookmark.h"
@@ -82,6 +83,10 @@ static int read_subscription(struct weir *weir, const char *name, struct old_sub
     int result = bookmark_read(name, weir, &row, reason);
     if (result != 0) {
         return result;
+    }
+    // The replacement keeps the rule for dots, if that has made a difference so far.
+    if (row && dots_matter(row->definition->patterns, row->definition->patterns_count)) {
+        weir_set_dots(weir, dots_to(dots_of_row(row)));
     }
     return row ? copy_subscription(row, old, reason)
                : reason_set(reason, ERR_BUSY, "another process has deleted %s; run this again",

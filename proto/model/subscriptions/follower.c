@@ -44,10 +44,15 @@ bool name_is_link_bookmark(struct bytes name)
 // The digits tell an owner from a worker's attribute such as "processor-id".
 static bool is_owner(struct bytes key, const char *prefix)
 {
-    if (key.length != strlen(prefix) + OWNER_DIGITS || !name_has_prefix(key, prefix)) {
+    const size_t length = strlen(prefix) + OWNER_DIGITS;
+    if (key.length < length || !name_has_prefix(key, prefix)) {
         return false;
     }
-    for (size_t i = strlen(prefix); i < key.length; i++) {
+    const struct bytes suffix = bytes_of(key.data + length, key.length - length);
+    if (suffix.length > 0 && !bytes_equal(suffix, bytes_of_text(OWNER_DOTS_SUFFIX))) {
+        return false;
+    }
+    for (size_t i = strlen(prefix); i < length; i++) {
         uint8_t digit = key.data[i];
         if ((digit < '0' || digit > '9') && (digit < 'a' || digit > 'f')) {
             return false;

@@ -338,11 +338,10 @@ def two_opposite_links_with_different_names_do_not_echo(folder):
 @test
 def a_link_tells_which_names_its_patterns_skip(folder):
     site = start(folder, "site")
-    for pattern, words in (("/**", "use '**'"), ("/a/**", "begin with a dot")):
-        expect_wait(link(site, site, "--receive", pattern), words)
-    process = link(site, site, "--send", "**", "--send", "/a/*")
+    expect_wait(link(site, site, "--receive", "/**"), "use '**'")
+    process = link(site, site, "--send", "**", "--send", "/**")
     expect_wait(process, "same cluster")
-    expect("dot" not in process.stderr.text(), "a needless warning", process.stderr.text())
+    expect("slash" not in process.stderr.text(), "a needless warning", process.stderr.text())
 
 
 @test

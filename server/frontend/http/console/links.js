@@ -13,6 +13,7 @@ import { badge, card, empty, loaded, table } from "./widgets.js";
 const FOLDER = "/.links/";
 const PAUSE_MS = 5000;
 const STALE_MS = 15 * 60 * 1000; // three heartbeats of an idle link
+const MARK = /^\(.* a newer weir\)$/; // among the patterns, where it stops older programs
 
 /** @typedef {Record<string, any>} Position as in client-cli/link/link_position.c */
 
@@ -26,8 +27,7 @@ function parsePosition({ data = "" }) {
     const { patterns, ...rest } = JSON.parse(data);
     const position = Object.fromEntries(
       Object.entries(rest).filter(([, value]) => typeof value !== "object"));
-    // While the link catches up, its first pattern only stops older programs.
-    const wanted = patterns.slice(position.older_cursor ? 1 : 0).join(", ");
+    const wanted = patterns.filter((/** @type {string} */ text) => !MARK.test(text)).join(", ");
     return position.source && position.cursor && wanted ? { ...position, wanted } : undefined;
   } catch {
     return undefined;
