@@ -167,10 +167,12 @@ bool service_lasting_cluster(struct service *service, struct uuid *cluster_out)
     return true;
 }
 
+// A client keeps the answer from its hello. One that connects before the cluster is founded must
+// not get the old rule.
 enum dot_rule service_dots(const struct service *service)
 {
-    (void)service;
-    return DOTS_SKIPPED; // until the command's followers record their rule
+    bool has_cluster = !uuid_is_zero(&node_identity(service->node)->cluster);
+    return !has_cluster || node_has_dots(service->node) ? DOTS_MATCHED : DOTS_SKIPPED;
 }
 
 struct instant service_now(const struct service *service)

@@ -234,6 +234,7 @@ integration_tests = {
   'reading': {
     'boundary': 180,
     'cursors': 120,
+    'dots': 120,
     'filters': 120,
     'latest': 120,
     'patterns': 120,
@@ -260,6 +261,7 @@ integration_tests = {
     'released_changes': 120,
     'released_cluster': 500,
     'released_copies': 120,
+    'released_dots_reads': 240,
     'released_formats': 240,
     'released_index': 240,
     'released_library': 240,

@@ -1,12 +1,8 @@
-// Matches names against patterns, as a node does. See docs/concepts.md.
+// Matches names against patterns, as a node does from format 5 on. See docs/concepts.md.
 
 const TOKEN = /\*\*\/?|\[!?\]?(?:\\.|[^\]\\])*\]|\\?./gsu;
 const RANGE = /\\?(.)(?:-\\?(.))?/gsu;
-const NO_DOT = "(?!\\.)";
-const PART = `${NO_DOT}[^/]*`;
-const WILDCARDS = new Map([
-  ["**/", `(?:${PART}/)*`], ["**", `${PART}(?:/${PART})*`], ["*", "[^/]*"], ["?", "[^/]"],
-]);
+const WILDCARDS = new Map([["**/", "(?:[^/]*/)*"], ["**", ".*"], ["*", "[^/]*"], ["?", "[^/]"]]);
 
 /** @param {string} character */
 const literal = (character) => `\\u{${character.codePointAt(0)?.toString(16)}}`;
@@ -20,21 +16,15 @@ function classOf(token) {
 }
 
 /**
- * Returns an expression for the names that a valid pattern matches, apart from weir's own.
+ * Returns an expression for the names that a valid pattern matches, apart from weir's own and
+ * those below /.links.
  * @param {string} pattern
  */
 export function compilePattern(pattern) {
   if (pattern === "**" || pattern === "/**/*") {
     return /^/;
   }
-  const pieces = (pattern.match(TOKEN) ?? []).map((token, at, tokens) => {
-    const wildcard = token[0] === "[" ? classOf(token) : WILDCARDS.get(token);
-    if (!wildcard) {
-      return literal(token.replace(/^\\/, ""));
-    }
-    const beginsPart = at === 0 || tokens[at - 1].endsWith("/");
-    const namesDot = token === "*" && tokens[at + 1]?.endsWith(".");
-    return beginsPart && !token.startsWith("**") && !namesDot ? NO_DOT + wildcard : wildcard;
-  });
-  return new RegExp(`^${pieces.join("")}$`, "u");
+  const pieces = (pattern.match(TOKEN) ?? []).map((token) =>
+    token[0] === "[" ? classOf(token) : WILDCARDS.get(token) ?? literal(token.replace(/^\\/, "")));
+  return new RegExp(`^${pieces.join("")}$`, "su");
 }

@@ -113,8 +113,10 @@ export class Processor {
     this.signal = options.signal;
     this.#cursor = start;
     this.#batch = new Batch(start);
-    // A start such as "end" would let the bookmark pass events that are not processed.
-    const storedCursor = () => (this.#version > 0 ? this.#cursor : "beginning");
+    // A start such as "end" would let the bookmark pass events that are not processed. A cursor
+    // does not, and it gives the bookmark the processor's rule for leading dots.
+    const storedCursor = () =>
+      (this.#version > 0 || /^[c@]/.test(this.#cursor) ? this.#cursor : "beginning");
     this.reporter = new Reporter(nodes, position, this.patterns, storedCursor);
   }
 

@@ -1,17 +1,15 @@
-"""Matches names against patterns, as a node does. See docs/concepts.md."""
+"""Matches names against patterns, as a node does from format 5 on. See docs/concepts.md."""
 
 import functools
 import re
 
 _TOKEN = re.compile(r"\*\*/?|\[!?\]?(?:\\.|[^\]\\])*\]|\\?.", re.DOTALL)
 _RANGE = re.compile(r"\\?(.)(?:-\\?(.))?", re.DOTALL)
-_NO_DOT = r"(?!\.)"
-_PART = _NO_DOT + "[^/]*"
-_WILDCARDS = {"**/": f"(?:{_PART}/)*", "**": f"{_PART}(?:/{_PART})*", "*": "[^/]*", "?": "[^/]"}
+_WILDCARDS = {"**/": "(?:[^/]*/)*", "**": ".*", "*": "[^/]*", "?": "[^/]"}
 
 
 def matches(pattern: str, name: str) -> bool:
-    """The pattern must be valid, and the name must not be one of weir's own."""
+    """The pattern must be valid, and the name must not be weir's own or below /.links."""
     return pattern in ("**", "/**/*") or bool(_compile(pattern).fullmatch(name))
 
 
@@ -24,12 +22,8 @@ def _class_of(token: str) -> str:
 
 @functools.lru_cache(maxsize=256)
 def _compile(pattern: str) -> re.Pattern[str]:
-    tokens = _TOKEN.findall(pattern)
-    expression = ""
-    for before, token, after in zip(["/", *tokens], tokens, [*tokens[1:], ""]):
-        wildcard = _class_of(token) if token[0] == "[" else _WILDCARDS.get(token)
-        names_dot = token == "*" and after.endswith(".")
-        if wildcard and before.endswith("/") and not token.startswith("**") and not names_dot:
-            expression += _NO_DOT
-        expression += wildcard or re.escape(token[-1])
-    return re.compile(expression)
+    pieces = (
+        _class_of(token) if token[0] == "[" else _WILDCARDS.get(token, re.escape(token[-1]))
+        for token in _TOKEN.findall(pattern)
+    )
+    return re.compile("".join(pieces), re.DOTALL)

@@ -119,8 +119,12 @@ class Processor:
         self._reporter = Reporter(cluster, position, self._patterns, self._stored_cursor)
 
     def _stored_cursor(self) -> str:
-        """A start such as "end" would let the bookmark pass events that are not processed."""
-        return self._cursor if self._version else "beginning"
+        """A start such as "end" would let the bookmark pass events that are not processed.
+
+        A cursor does not, and it gives the bookmark the processor's rule for leading dots.
+        """
+        is_safe = self._version or self._cursor.startswith(("c", "@"))
+        return self._cursor if is_safe else "beginning"
 
     async def run(self) -> None:
         try:

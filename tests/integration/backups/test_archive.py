@@ -334,7 +334,7 @@ def an_export_that_does_not_fit_the_archive_is_refused(folder):
         ("export", archive, "--bookmark", "export.b"),
         ("export", archive, "--bookmark", "mail", *CLICKS),
         ("consume", "--archive", archive, "-n", "/**"),
-        ("consume", "--archive", archive, "-n", "/clicks/.hidden"),
+        ("consume", "--archive", archive, "-n", "/clicks"),
         ("consume", "--archive", archive, "--order", "stable"),
         ("consume", "--archive", archive, "--archive-only", "--tail"),
         ("consume", "--archive-only"),

@@ -128,7 +128,8 @@ def refuses_to_feed_itself(folder, package):
     node = Server(folder)
     client = Client(package, node)
     node.produce("/in/a", "1")
-    for change in ({"into": "/in/b"}, {"position": "/in/position"}, {"patterns": ["**"]}):
+    loops = {"into": "/in/b"}, {"into": "/in/.b"}, {"position": "/in/p"}, {"patterns": ["**"]}
+    for change in loops:
         error = client.fails("Mistake", "process", **COPY | change)
         expect("for ever" in error["detail"], "the error does not name its cause", error)
     client.fails("Mistake", "process", **COPY | {"into": "/position"})

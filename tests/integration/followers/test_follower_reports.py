@@ -289,6 +289,16 @@ def a_processor_replaces_the_bookmark_of_a_first_attempt_with_other_patterns(fol
 
 
 @scenario
+def a_first_attempt_gives_the_bookmark_the_rule_of_its_start_cursor(folder, package):
+    node = Server(folder)
+    node.produce("/in/a", "fail")
+    node.produce("/in/.b", "skipped")
+    before_format_5 = "@~AAAAAAAAAACA"
+    Client(package, node).fails("WeirError", "process", **COPY, start=before_format_5)
+    wait_row(node, "processor", "stuck", lag_events=1)
+
+
+@scenario
 def a_processor_without_a_stored_position_has_finished_nothing(folder, package):
     node = Server(folder)
     node.produce("/in/a", "1")

@@ -103,7 +103,7 @@ def the_whole_filter_decides(folder: str) -> None:
     server = Server(folder)
     cases: tuple[tuple[dict[str, Any], list[str], list[str]], ...] = (
         ({}, ["a?", ".a/b?"], []),
-        ({"namespace": "/in/*"}, ["in/7?"], ["in/7/reply?", "in/.7?", "in?"]),
+        ({"namespace": "/in/*"}, ["in/7?", "in/.7?"], ["in/7/reply?", "in?"]),
         ({"namespace": ["/a", "/[0-9]/**/r?"]}, ["a?", "7/x/y/re?"], ["a/reply?", "x/re?"]),
         ({"namespace": "/a\\*"}, ["a%2A?"], ["ab?"]),
         (

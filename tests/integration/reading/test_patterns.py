@@ -50,14 +50,12 @@ def a_read_without_a_pattern_gets_all_that_the_token_may_read(folder):
     server, token = open_files(folder)
     env = {"WEIR_TOKEN": token}
     names = ["/files/.a/.b/c", "/files/.env", "/files/plain"]
-    narrow = server.weir_start("consume", "-n", "/files/**", "--tail", *RAW, env=env)
     tail = server.weir_start("consume", "--tail", *RAW, env=env)
     server.weir("subscriptions", "create", "all", env=env)
     for name in names:
         server.produce(name, name)
     tail.stdout.wait_lines(3)
-    narrow.stdout.wait_lines(1)
-    expect_equal((tail.stdout.lines(), narrow.stdout.lines()), (names, names[2:]), "the tails")
+    expect_equal(tail.stdout.lines(), names, "the tail")
     server.restart()
     for reader in (
         ("consume",),
@@ -74,7 +72,7 @@ def a_read_without_a_pattern_gets_all_that_the_token_may_read(folder):
         expect(all(name in body for name in names) and "hidden" not in body, target, body)
     shown = server.weir("subscriptions", "show", "all", "--output", "json", env=env).stdout
     expect_equal(shown.count("/files/**"), 1, "entries of the subscription")
-    expect_equal(server.weir("consume", "-n", "/files/**", *RAW, env=env).lines, names[2:])
+    expect_equal(server.weir("consume", "-n", "/files/**", *RAW, env=env).lines, names)
 
 
 @test
