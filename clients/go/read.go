@@ -42,6 +42,8 @@ type ReadConfig struct {
 	Before string // end before this ID
 	Until  string // end with this ID
 
+	UntilTime time.Time // end before this time
+
 	WaitFor      string // first wait until the node has all that this cursor covers
 	Linearizable bool   // first wait until the node has all acknowledged numbered events
 
@@ -102,6 +104,9 @@ func (r *reader) run(ctx context.Context) error {
 	from, err := startOf(config.From, config.FromID)
 	if err != nil {
 		return err
+	}
+	if config.Until != "" && !config.UntilTime.IsZero() {
+		return invalid("Until and UntilTime both say where to end: set one of them")
 	}
 	config.From = from
 	r.call.client.warnOfContradictions(ctx, config.Attributes)
@@ -173,6 +178,9 @@ func (r *reader) connect(ctx context.Context) (opened *exchange, err error) {
 	}
 	if err := query.addSelection(c.Attributes, c.AnyAttributes); err != nil {
 		return nil, err
+	}
+	if !c.UntilTime.IsZero() {
+		query["until"] = c.UntilTime
 	}
 	if c.Stable {
 		query["order"] = "stable"

@@ -178,8 +178,8 @@ export interface ConsumeOptions extends ReadOptions, Selection {
   /** Starts with the last event of each namespace. */
   latest?: boolean;
   limit?: number;
-  /** Ends with the event that has this id. */
-  until?: string;
+  /** Ends before this time, or with the event that has this id. */
+  until?: Date | string;
   /** Ends before the event that has this id. With `last`, this pages backward. */
   before?: string;
   /** Goes on with new events, and tries the nodes for ever. */

@@ -61,7 +61,7 @@ defmodule Weir do
   @type select_option ::
           {:from, String.t() | :beginning | :end}
           | {:from_id, String.t()}
-          | {:since, DateTime.t() | String.t()}
+          | {:since | :until, DateTime.t() | String.t()}
           | {:from_number, pos_integer()}
           | {:attributes | :any_attributes, attributes()}
           | {:order, :arrival | :stable}
@@ -70,7 +70,7 @@ defmodule Weir do
           select_option()
           | {:follow | :latest | :linearizable | :marks, boolean()}
           | {:last | :limit, pos_integer()}
-          | {:before | :until | :parent | :wait_for, String.t()}
+          | {:before | :parent | :wait_for, String.t()}
           | {:on_gone | :on_restore, :fail | :continue}
 
   @type change_option ::
@@ -228,7 +228,8 @@ defmodule Weir do
     * `:from` - start at a cursor, `:beginning` or `:end`
     * `:from_id` - begin a range of ids; it cannot continue a read
     * `:since`, `:last`, `:from_number` - start at a time, the last N events, or a number
-    * `:limit`, `:before`, `:until` - end after N events, before an id, or with an id
+    * `:limit`, `:before` - end after N events, or before an id
+    * `:until` - end before a time, or with an id
     * `:attributes`, `:parent` - only events that have these
     * `:any_attributes` - only events that have one of the values of each key
     * `:latest` - only the last event of each namespace

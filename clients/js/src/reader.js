@@ -82,6 +82,7 @@ export class Reader {
       throw new TypeError('onRestore is "fail" or "continue"');
     }
     warnOfMissingZone(nodes, options.since);
+    warnOfMissingZone(nodes, options.until);
     this.#nodes = nodes;
     this.#target = target;
     this.#onPlain = onPlain;

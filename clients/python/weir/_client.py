@@ -262,7 +262,7 @@ class AsyncWeir(Managing):
         latest: bool = False,
         limit: int | None = None,
         before: str | None = None,
-        until: str | None = None,
+        until: datetime | str | None = None,
         attributes: Attributes | None = None,
         any_attributes: Attributes | None = None,
         parent: str | None = None,
@@ -275,7 +275,8 @@ class AsyncWeir(Managing):
         """Iterates over the events that match a pattern, or over all events.
 
         In a pattern, `*`, `?`, `[` and `\\` are special: to read a name, pass `pattern_of(name)`.
-        `start` is a cursor, "beginning" or "end". `from_id` begins a range of ids.
+        `start` is a cursor, "beginning" or "end". `from_id` begins a range of ids. `until` ends
+        the read before a time, or with an id.
         With `follow`, it waits for new events, and never gives up on the nodes. With `latest`, it
         yields the last event of each namespace. Removed events raise Gone, unless `on_gone` takes
         the notice. A cursor that is ahead of a restored backup raises BadRequest, unless
@@ -294,7 +295,7 @@ class AsyncWeir(Managing):
             "from-number": from_number,
             "latest": latest,
             "before": before,
-            "until": until,
+            "until": time_text(until),
             "attr": condition_parameters(attributes),
             "attr-any": any_attribute_parameters(any_attributes),
             "parent": parent,

@@ -13,6 +13,10 @@ use crate::{Client, Error, Events, Removal, Result};
 /// The end of the year 9999, after which RFC 3339 has no times.
 pub(crate) const TIME_MAX: Duration = Duration::from_secs(253_402_300_799);
 
+fn time_text(time: SystemTime) -> String {
+    humantime::format_rfc3339_millis(time.clamp(UNIX_EPOCH, UNIX_EPOCH + TIME_MAX)).to_string()
+}
+
 /// Returns the pattern that matches only this namespace, by escaping `*`, `?`, `[` and `\`.
 pub fn pattern_of(namespace: &str) -> String {
     let escape = |c| matches!(c, '*' | '?' | '[' | '\\').then_some('\\').into_iter().chain([c]);
@@ -48,10 +52,7 @@ impl Start {
             Self::Beginning => request.add("from", "beginning"),
             Self::End => request.add("from", "end"),
             Self::Cursor(text) | Self::Id(text) => request.add("from", text),
-            Self::Time(time) => {
-                let time = (*time).clamp(UNIX_EPOCH, UNIX_EPOCH + TIME_MAX);
-                request.set("since", humantime::format_rfc3339_millis(time));
-            }
+            Self::Time(time) => request.set("since", time_text(*time)),
         }
         Ok(())
     }
@@ -145,6 +146,11 @@ impl Read {
     /// Ends after the event with this id.
     pub fn until(self, id: impl AsRef<str>) -> Self {
         self.with("until", id.as_ref())
+    }
+
+    /// Ends before this time.
+    pub fn until_time(self, time: SystemTime) -> Self {
+        self.with("until", time_text(time))
     }
 
     /// Reads only events with this attribute.

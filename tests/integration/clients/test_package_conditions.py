@@ -126,6 +126,17 @@ def an_id_begins_a_range_but_does_not_continue_a_read(folder: str, package: str)
 
 
 @scenario
+def a_read_ends_before_a_time(folder: str, package: str) -> None:
+    node = Server(folder)
+    client = Client(package, node)
+    for text in "123":
+        node.produce("/a", text)
+    until = node.events()[2]["timestamp"]
+    events = client.send("consume", patterns=["/a"], until=until).items()
+    expect_equal([event["text"] for event in events], ["1", "2"], "the events")
+
+
+@scenario
 def a_null_attribute_is_absent(folder: str, package: str) -> None:
     if package in ("go", "rust"):
         return  # their types have no null

@@ -57,13 +57,12 @@ defmodule Weir.Codec do
     end
   end
 
-  @doc "Returns a warning if the meaning of `:since` depends on the node's time zone."
-  @spec guesses(term()) :: [String.t()]
-  def guesses(since) do
-    if is_binary(since) and since =~ ~r/^(today|yesterday|\d+[-:][-\d:. T]+)$/ and
-         not (since =~ ~r/:[\d.]+-/),
-       do: [":since has no time zone, so the node uses its own: pass a DateTime"],
-       else: []
+  @doc "Returns a warning for `:since` and `:until` if they depend on the node's time zone."
+  @spec guesses(keyword()) :: [String.t()]
+  def guesses(opts) do
+    for {key, time} when key in [:since, :until] and is_binary(time) <- opts,
+        time =~ ~r/^(today|yesterday|\d+(:|-\d+-)[-\d:. T]+)$/ and not (time =~ ~r/:[\d.]+-/),
+        do: "#{inspect(key)} has no time zone, so the node uses its own: pass a DateTime"
   end
 
   @doc "Writes a rate as a node does, so that the two can be compared."

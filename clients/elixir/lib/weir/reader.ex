@@ -5,9 +5,9 @@ defmodule Weir.Reader do
 
   alias Weir.{Attempts, Cluster, Codec, Error, HTTP, Mark, Search}
 
-  @parameters ~w(follow from last from_number latest before until parent
+  @parameters ~w(follow from last from_number latest before parent
                  order wait_for linearizable)a
-  @options ~w(from_id since limit attributes any_attributes)a ++
+  @options ~w(from_id since until limit attributes any_attributes)a ++
              [marks: false, on_gone: :fail, on_restore: :fail, on_plain: :warn]
   @marks %{"caught-up" => :caught_up, "heartbeat" => :heartbeat, "end" => :end}
   @filters [:latest, :attributes, :any_attributes, :parent]
@@ -45,6 +45,7 @@ defmodule Weir.Reader do
     query = [
       namespace: Codec.patterns(patterns),
       since: Codec.time(opts[:since]),
+      until: Codec.time(opts[:until]),
       attr: Codec.conditions(opts[:attributes]),
       attr_any: Codec.attr_any(opts[:any_attributes]),
       on_gone: opts[:on_gone] == :continue && :continue,
@@ -64,7 +65,7 @@ defmodule Weir.Reader do
 
   defp new(config, query, opts) do
     Enum.each(Codec.contradictions(opts[:attributes]), &Cluster.warn_once(config.name, &1))
-    Enum.each(Codec.guesses(opts[:since]), &Cluster.warn_once(config.name, &1))
+    Enum.each(Codec.guesses(opts), &Cluster.warn_once(config.name, &1))
     attempts = Attempts.new(config, streams?: true, timeout: opts[:follow] && :infinity)
     # Heartbeats tell a quiet node from a dead one.
     heartbeat = if opts[:follow], do: max(div(attempts.silence, 4), 100)

@@ -134,9 +134,10 @@ const commands = {
   timer: async ({ id, linearizable }) => rowOf(await weir.timer(id, { linearizable })),
   cancel_timer: ({ id }) => weir.cancelTimer(id),
 
-  async consume({ patterns, gone, ...options }) {
+  async consume({ patterns, gone, until, ...options }) {
     const onGone = gone ? () => print({ item: { gone: true } }) : undefined;
-    const events = weir.consume(patterns, { ...optionsOf(options), onGone });
+    const events = weir.consume(patterns,
+      { ...optionsOf(options), until: until && new Date(until), onGone });
     for await (const { id, namespace, attributes, data, cursor } of events) {
       const [text, hex] = ["utf8", "hex"].map((form) => Buffer.from(data).toString(form));
       print({ item: { id, namespace, attributes, text, hex, cursor } });

@@ -126,9 +126,10 @@ async def cancel_timer(client, id):
     return await result(client.cancel_timer(id))
 
 
-async def consume(client, patterns, gone=False, **options):
+async def consume(client, patterns, gone=False, until=None, **options):
     on_gone = (lambda _: say(item={"gone": True})) if gone else None
-    async for event in items(client.consume(*patterns, on_gone=on_gone, **options)):
+    events = client.consume(*patterns, on_gone=on_gone, until=time_of(until), **options)
+    async for event in items(events):
         fields = {key: getattr(event, key) for key in ("id", "namespace", "attributes", "cursor")}
         say(item=fields | {"text": event.data.decode(errors="replace"), "hex": event.data.hex()})
 

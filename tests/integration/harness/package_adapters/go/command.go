@@ -35,6 +35,7 @@ type command struct {
 
 	ID, Pattern, Cancel, Park string
 	At                        *time.Time
+	Until                     time.Time
 	Paused, Update            bool
 	Linearizable, Local       bool
 	Replicas                  int
@@ -255,7 +256,7 @@ func (c command) delivery() weir.Delivery {
 func (c command) consume(ctx context.Context) error {
 	config := weir.ReadConfig{
 		Patterns: c.Patterns, Follow: c.Follow, From: c.Start, FromID: c.FromID,
-		Limit: c.Limit, Last: c.Last, Latest: c.Latest,
+		Limit: c.Limit, Last: c.Last, Latest: c.Latest, UntilTime: c.Until,
 		Attributes: c.Attributes.converted(), AnyAttributes: c.AnyAttributes.converted(),
 	}
 	if c.Gone {

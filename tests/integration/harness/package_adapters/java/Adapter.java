@@ -278,6 +278,7 @@ final class Adapter {
     var options = ReadOptions.matching(patterns());
     options = set(options, "start", (o, value) -> o.from(value.asText()));
     options = set(options, "from_id", (o, value) -> o.fromId(value.asText()));
+    options = set(options, "until", (o, value) -> o.until(Instant.parse(value.asText())));
     options = set(options, "limit", (o, value) -> o.limit(value.asLong()));
     options = set(options, "last", (o, value) -> o.last(value.asLong()));
     options = flag("follow") ? options.follow() : options;

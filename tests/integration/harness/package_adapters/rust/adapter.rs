@@ -214,6 +214,7 @@ async fn consume(client: &Client, command: &Value) -> Outcome {
         .when(&command["gone"], |read| read.on_gone(|_| say(json!({"gone": true}))))
         .with(command["start"].as_str(), |read, cursor| read.start(Start::Cursor(cursor.into())))
         .with(command["from_id"].as_str(), |read, id| read.start(Start::Id(id.into())))
+        .with(time(&command["until"]), weir::Read::until_time)
         .with(count(&command["limit"]), weir::Read::limit)
         .with(count(&command["last"]), weir::Read::last)
         .await?;

@@ -56,7 +56,7 @@ defmodule Adapter do
   end
 
   defp argument(key, seconds) when key in @durations, do: round(seconds * 1000)
-  defp argument(:at, text), do: elem(DateTime.from_iso8601(text), 1)
+  defp argument(key, text) when key in [:at, :until], do: elem(DateTime.from_iso8601(text), 1)
   defp argument(_key, value), do: value
 
   defp plain(%DateTime{} = time), do: DateTime.to_iso8601(time)
@@ -119,7 +119,7 @@ defmodule Adapter do
     @client
     |> Weir.stream(
       args.patterns,
-      own ++ opts(args, [:follow, :from_id, :limit, :last, :latest | @selections])
+      own ++ opts(args, [:follow, :from_id, :until, :limit, :last, :latest | @selections])
     )
     |> Enum.each(&say(%{item: item(&1)}))
   end

@@ -44,6 +44,11 @@ public final class ReadOptions {
     return with("since", time.truncatedTo(ChronoUnit.MILLIS));
   }
 
+  /** Ends before this time. */
+  public ReadOptions until(Instant time) {
+    return with("until", time.truncatedTo(ChronoUnit.MILLIS));
+  }
+
   /** Starts with the last {@code count} events. */
   public ReadOptions last(long count) {
     return with("last", count);
