@@ -20,11 +20,14 @@ from pathlib import Path
 import sysroot
 
 ARCHITECTURE = "amd64"
+# Debian 13. The librdkafka of 12 cannot log in to Kafka 4 by SCRAM, and its libpq lacks
+# sslrootcert=system.
+RELEASE = "trixie"
 CONTAINERFILE = Path(__file__).resolve().parents[1] / "deploy/Containerfile"
 # Debian's libfyaml must stay out: weir would prefer it to the tarball's, and it has GPL code.
 PACKAGES = (
     "base-files", "ca-certificates", "dash", "libc6", "libgcc-s1", "libstdc++6", "tzdata",
-    "libcurl4", "libmicrohttpd12", "libpq5", "librabbitmq4", "librdkafka1", "libsqlite3-0",
+    "libcurl4t64", "libmicrohttpd12t64", "libpq5", "librabbitmq4", "librdkafka1", "libsqlite3-0",
 )  # fmt: skip
 # Dependencies that only the packages' scripts or SASL servers need.
 UNNEEDED = {"debconf", "debianutils", "dpkg", "libsasl2-modules-db"}
@@ -92,7 +95,7 @@ def copy_file(source: Path, target: Path) -> None:
 
 
 def add_packages(root: Path, unpacked: Path) -> list[sysroot.Package]:
-    packages = needed_packages(sysroot.unpack(ARCHITECTURE, PACKAGES, unpacked))
+    packages = needed_packages(sysroot.unpack(ARCHITECTURE, PACKAGES, unpacked, RELEASE))
     for package in packages:
         for path in package.paths:
             if not OMITTED.match(str(path)):

@@ -1,6 +1,7 @@
 """Unpacks Debian's packages into a folder: libraries for another processor, or an image's base.
 
 apt runs with this machine's sources, but with its own lists and as if nothing were installed.
+For another release of Debian, it takes that release from the same mirrors.
 So this needs no root rights, and changes nothing outside that folder and build-sysroot/.
 """
 
@@ -12,6 +13,7 @@ import email
 import fcntl
 import json
 import os
+import platform
 import re
 import shutil
 import subprocess
@@ -42,6 +44,13 @@ Dir::Cache "{folder}";
 Dir::Cache::pkgcache "pkgcache.bin";
 Dir::Cache::srcpkgcache "srcpkgcache.bin";
 """
+OWN_SOURCES_CONFIG = """\
+Dir::Etc::sourcelist "{folder}/sources.list";
+Dir::Etc::sourceparts "-";
+APT::Default-Release "";
+"""
+KEYRING = "/usr/share/keyrings/debian-archive-keyring.gpg"
+TARGET_FORMAT = "$(REPO_URI) $(RELEASE) $(COMPONENT)"
 
 # --sysroot is part of the compiler's command, because -Dc_args would replace it as an option.
 CROSS_FILE = """\
@@ -87,17 +96,35 @@ def output_of(*command: str | Path, stdin: bytes = b"") -> bytes:
     return ended.stdout
 
 
+def sources_of(release: str) -> str:
+    """Returns a sources.list for a release, at the mirrors from which this machine has its own."""
+    own = platform.freedesktop_os_release()["VERSION_CODENAME"]
+    listed = output_of("apt-get", "indextargets", "--no-release-info", "--format", TARGET_FORMAT)
+    suites = {own + suffix: release + suffix for suffix in ("", "-updates", "-security")}
+    targets = {tuple(line.split()) for line in listed.decode().splitlines()}
+    return "".join(
+        f"deb [signed-by={KEYRING}] {target[0]} {suites[target[1]]} main\n"
+        for target in sorted(targets)
+        if target[2:] == ("main",) and target[1] in suites
+    )
+
+
 @contextlib.contextmanager
-def downloaded(architecture: str, packages: Iterable[str]) -> Iterator[list[Path]]:
+def downloaded(
+    architecture: str, packages: Iterable[str], release: str | None = None
+) -> Iterator[list[Path]]:
     """The archives of the newest versions, with their dependencies, sorted by name."""
-    folder = CACHE / "apt" / architecture
+    folder = CACHE / "apt" / (f"{release}-{architecture}" if release else architecture)
     for name in ("lists", "archives"):
         (folder / name / "partial").mkdir(parents=True, exist_ok=True)
     with (folder / "in-use").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         (folder / "status").touch()
         config = folder / "apt.conf"
-        config.write_text(APT_CONFIG.format(architecture=architecture, folder=folder))
+        if release:
+            (folder / "sources.list").write_text(sources_of(release))
+        text = APT_CONFIG + (OWN_SOURCES_CONFIG if release else "")
+        config.write_text(text.format(architecture=architecture, folder=folder))
         apt_get = ("apt-get", "--config-file", str(config), "--quiet", "--yes")
         # A broken source of other software must not stop this. The next steps fail without lists.
         with contextlib.suppress(subprocess.CalledProcessError):
@@ -140,12 +167,14 @@ def extract(archive: Path, folder: Path) -> Package:
     )
 
 
-def unpack(architecture: str, packages: Iterable[str], folder: Path) -> list[Package]:
+def unpack(
+    architecture: str, packages: Iterable[str], folder: Path, release: str | None = None
+) -> list[Package]:
     """Unpacks packages for "amd64" or "arm64", with their dependencies. Runs none of their scripts.
 
-    Raises CalledProcessError.
+    `release` is a name such as "trixie"; None means this machine's. Raises CalledProcessError.
     """
-    with downloaded(architecture, packages) as archives:
+    with downloaded(architecture, packages, release) as archives:
         return [extract(archive, folder) for archive in archives]
 
 

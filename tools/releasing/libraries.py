@@ -128,8 +128,13 @@ def bundle_libstdcxx(top: Path, machine: Machine) -> None:
 
 
 def set_search_paths(top: Path, machine: Machine) -> None:
-    """Unlike RUNPATH, RPATH also applies to the libraries' needs."""
+    """RPATH also applies to the libraries' needs, but comes before LD_LIBRARY_PATH.
+
+    So `weir` gets a RUNPATH, which lets users choose the libraries of connectors. It must itself
+    need every bundled library that it loads.
+    """
     system = [f"/usr/lib/{machine.triplet}", "/usr/lib64", "/usr/lib"]  # Debian, Red Hat, Arch
     both = [f"$ORIGIN/../{FIRST}", *system, f"$ORIGIN/../{FALLBACK}"]
-    for name, folders in (("weir", both), ("weir-server", [f"$ORIGIN/../{SERVER}", *both])):
-        run("patchelf", "--force-rpath", "--set-rpath", ":".join(folders), top / "bin" / name)
+    run("patchelf", "--set-rpath", ":".join(both), top / "bin/weir")
+    server = ":".join([f"$ORIGIN/../{SERVER}", *both])
+    run("patchelf", "--force-rpath", "--set-rpath", server, top / "bin/weir-server")

@@ -202,12 +202,20 @@ def each_connector_loads_its_library(folder: str) -> None:
 
 
 @test
+def the_libraries_know_scram_of_kafka_4_and_the_systems_authorities(folder: str) -> None:
+    query = ("dpkg-query", f"--admindir={Container(folder).image.root}/var/lib/dpkg", "--show")
+    for name, least in ("librdkafka1", "2.6.1"), ("libpq5", "16"):
+        version = call(*query, "--showformat=${Version}", name)
+        call("dpkg", "--compare-versions", version, "ge", least)
+
+
+@test
 def each_package_has_its_licence_and_source_and_libfyaml_is_ours(folder: str) -> None:
     image = Container(folder).image
     fields = "--showformat=${Package} ${source:Package}=${source:Version}\n"
     listed = call("dpkg-query", f"--admindir={image.root}/var/lib/dpkg", "--show", fields)
     packages = dict(line.split() for line in listed.splitlines())
-    expect({"libc6", "dash", "libcurl4"} <= set(packages), "packages are missing", packages)
+    expect({"libc6", "dash", "libcurl4t64"} <= set(packages), "packages are missing", packages)
     sources = (image.root / "usr/share/doc/weir/image-sources").read_text("utf-8")
     for name, source in packages.items():
         expect(f"apt source {source}\n" in sources, "no source", name)

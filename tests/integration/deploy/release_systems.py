@@ -132,6 +132,18 @@ def check_newer_libcurl(top: Path, folder: Path) -> None:
     node.stop()
 
 
+def check_library_path(top: Path, folder: Path) -> None:
+    """A connector takes the library in LD_LIBRARY_PATH, although this system has its own."""
+    make_library(folder / "librdkafka.so.1", "")
+    node = Server(str(folder))
+    url = f"kafka://127.0.0.1:{free_port()}/a"
+    command = [top / "bin/weir", "connect", "k", "-n", "/a", "--to", url]
+    env = {**node.client_env(), "LD_LIBRARY_PATH": str(folder)}
+    ended = subprocess.run(command, env=env, capture_output=True, timeout=30, check=False)
+    expect(b"librdkafka.so.1 lacks" in ended.stderr, "another library was loaded", ended)
+    node.stop()
+
+
 def use_emulated(top: Path, root: Path, page_size: int) -> None:
     emulator = [*ARM.emulator, "-L", str(root), "-p", str(page_size)]
     weir, port = [*emulator, str(top / "bin/weir")], str(free_port())
