@@ -10,7 +10,7 @@ import { Identity } from "./identity.js";
 import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
 import { Pool } from "./pool.js";
 import { Sharing } from "./sharing.js";
-import { REPEAT_MS, Tag, Tags } from "./tags.js";
+import { REPEAT_MS, Tag, Tags, runtimeResends } from "./tags.js";
 
 /** @typedef {import("./exchange.js").Init} Init */
 
@@ -85,10 +85,12 @@ function isRefusal(error) {
 const isInDoubt = (error) => error instanceof Unavailable && !isRefusal(error);
 
 /**
- * A browser may send a request again after a lost answer, so another node may refuse only the copy.
+ * A refusal may concern only the copy that the runtime has sent after a lost answer.
  * @param {any} error
  */
-const mayBeResent = (error) => Boolean(globalThis.origin) && error?.type === "wrong_node";
+const mayBeResent = (error) =>
+  runtimeResends() && error instanceof Unavailable && error.status !== undefined &&
+  error.type !== "wrong_cluster";
 
 /** @param {string} target @param {Call} call */
 const isHeld = (target, call) => call.isHeld || /[?&](wait-for|replicas)=/.test(target);
@@ -422,7 +424,7 @@ export class Nodes {
           tag?.releaseLane();
           return answer;
         } catch (error) {
-          if (call.stores && exchange && (isInDoubt(error) || mayBeResent(error))) {
+          if (call.stores && exchange && (isInDoubt(error) || (isTagged && mayBeResent(error)))) {
             doubtUrl ||= url;
             if (isTagged) {
               tag?.noteDoubt();
@@ -432,7 +434,8 @@ export class Nodes {
               throw error;
             }
           }
-          if (isTagged && exchange && tag?.noteOtherNode(exchange, error)) {
+          const hasTime = !retries.areRepeats || retries.left > 0;
+          if (isTagged && exchange && tag?.noteOtherNode(exchange, error) && hasTime) {
             continue;
           }
           if (Object(error).type === TOKEN_FAILURE && call.outwaitsToken?.()) {

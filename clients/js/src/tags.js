@@ -6,6 +6,9 @@
 //
 // Two produces with one tag would count as one. So a lane is not used again after a failure, or
 // after a pause, in which the process may have been copied.
+//
+// Some runtimes send a request again by themselves, and a balancer may give that copy to another
+// node. So their attempts always name the one node that may store them.
 
 import { randomHex } from "./crypto.js";
 import { withParameters } from "./options.js";
@@ -14,6 +17,10 @@ export const REPEAT_MS = 10_000;
 const LANE_IDLE_MS_MAX = 10_000;
 const EARLIER_NODES_MAX = 4;
 const BALANCER_CHANGES = 2; // After that many changes of its node, an address counts as a balancer.
+
+/** Browsers, Deno and Bun may send a request again if its connection breaks before the answer. */
+export const runtimeResends = () =>
+  Boolean(globalThis.origin) || "Deno" in globalThis || "Bun" in globalThis;
 
 /** @typedef {import("./exchange.js").Exchange} Exchange */
 /** @typedef {{name: string, number: number, idleSince: number}} Lane */
@@ -54,6 +61,8 @@ export class Tag {
   #expected;
   /** @type {(string | undefined)[]} The nodes of the attempts in doubt; undefined is any node. */
   #earlier = [];
+  /** @type {Set<string>} The nodes that have refused an attempt for the named node. */
+  #others = new Set();
 
   /** @param {Tags} tags */
   constructor(tags) {
@@ -102,9 +111,17 @@ export class Tag {
     if (!address || !this.#expected || !(isOther || error?.type === "not_implemented")) {
       return false;
     }
-    if (address.node === this.#expected) { // otherwise a concurrent call has noted the change
+    if (address.node !== this.#expected) { // a concurrent call has noted the change
+      return true;
+    }
+    if (!isOther || !node || !runtimeResends()) {
       address.changes += isOther && node ? 1 : BALANCER_CHANGES;
       address.node = node ?? address.node;
+    } else if (this.#others.has(node)) {
+      address.node = node;
+      this.#others.clear();
+    } else { // the named node's turn may yet come, and it needs no other node to settle a repeat
+      this.#others.add(node);
     }
     return true;
   }

@@ -1,24 +1,38 @@
 #!/usr/bin/env python3
-"""The JavaScript package installs, and its README runs: in Node.js, and in a browser."""
+"""The JavaScript package installs, and its README runs: in Node.js, and in a browser. Deno too."""
 
+import functools
 import hashlib
 import json
 import os
 import re
 import shutil
+import subprocess
 import sys
+from collections.abc import Callable
 
 from harness.alerts import expect_alerts_later, watched_node
-from harness.balancer import LOST_ANSWER, Balancer
+from harness.balancer import LOST_ANSWER, LOST_SUCCESS, PASS, THROTTLED, Attempt, Balancer, Fate
 from harness.browser import Browser
 from harness.cluster import Cluster
 from harness.certificates import Authority
+from harness.conda import conda_install
 from harness.weir_test import CLI, ROOT, Process, Server, Skip
 from harness.weir_test import expect, expect_equal, free_port, main, slow_test, test
 
 PACKAGE = os.path.join(ROOT, "clients", "js")
 CHECKS = os.path.join(ROOT, "tests", "integration", "clients", "js_package_checks.mjs")
 NEW_TSC = f"{ROOT}/tests/integration/clients/typescript/node_modules/typescript/bin/tsc"
+DENO_PRODUCER = """
+import {{ Weir }} from "{package}/src/index.js";
+const weir = new Weir("http://127.0.0.1:{port}");
+for await (const text of Deno.stdin.readable.pipeThrough(new TextDecoderStream())) {{
+  await weir.produce("/a", text);
+  console.log("stored", text);
+}}
+"""
+
+Produce = Callable[[str], object]
 
 
 def read(*path):
@@ -250,6 +264,70 @@ def a_produce_that_a_browser_resends_to_another_node_is_stored_once(folder):
         expect_equal(line.attempts[1].tag, line.attempts[0].tag, "the tag of Chromium's copy")
         stored = [event["data"] for event in cluster[2].events("-n", "/a")]
         expect_equal(stored, ["healthy", "resent"], "events")
+
+
+def expect_resent_produces_stored_once(cluster: Cluster, line: Balancer, produce: Produce) -> None:
+    """The line's nodes take turns. `produce` uses one client, and waits for the result."""
+    texts = [str(number) for number in range(6)]
+    for text in texts:  # after these, the client knows that it is behind a balancer
+        produce(text)
+    for copy in PASS, THROTTLED, PASS, THROTTLED:
+        line.plan()
+        line.fate = functools.partial(fate_of, line, copy)
+        texts.append(f"lost {len(texts)}")
+        produce(texts[-1])
+        tags = [attempt.tag for attempt in line.attempts]
+        expect(len(set(tags)) < len(tags), "the runtime has not sent a copy", tags)
+    cluster.wait_equal()
+    expect_equal([event["data"] for event in cluster[1].events("-n", "/a")], texts, "events")
+
+
+def fate_of(line: Balancer, copy: Fate, _: Attempt) -> Fate:
+    """Loses the answer of the attempt that is stored. The next one has the fate `copy`."""
+    stored = [i for i, attempt in enumerate(line.attempts) if attempt.status == 201]
+    if not stored:
+        return LOST_SUCCESS
+    return copy if stored[0] == len(line.attempts) - 2 else PASS
+
+
+@slow_test
+def behind_a_balancer_a_browser_stores_each_produce_once(folder: str) -> None:
+    port = free_port()
+    origin = f"http://127.0.0.1:{port}"
+    serve_package(folder, port)
+    with (
+        Cluster(folder, 3, env={"WEIR_HTTP_ORIGINS": origin}) as cluster,
+        Balancer(*cluster.nodes.values()) as line,
+        Browser(folder) as browser,
+    ):
+        cluster.wait_equal()
+        browser.open(origin)
+        browser.wait_for("h1", "ready")
+        browser.evaluate(f"""import("/src/index.js").then(({{ Weir }}) => {{
+            window.weir = new Weir("http://127.0.0.1:{line.port}");
+        }})""")
+        expect_resent_produces_stored_once(
+            cluster, line, lambda text: browser.evaluate(f'weir.produce("/a", "{text}")')
+        )
+
+
+@slow_test
+def behind_a_balancer_deno_stores_each_produce_once(folder: str) -> None:
+    prefix = os.path.join(ROOT, "build-conda", "deno")
+    if not os.path.exists(f"{prefix}/bin/deno"):
+        conda_install(prefix, "deno")
+    with Cluster(folder, 3) as cluster, Balancer(*cluster.nodes.values()) as line:
+        cluster.wait_equal()
+        write(folder, "a.mjs", DENO_PRODUCER.format(package=PACKAGE, port=line.port))
+        command = [f"{prefix}/bin/deno", "run", "--allow-net=127.0.0.1", f"{folder}/a.mjs"]
+        env = {"DENO_DIR": f"{folder}/deno", "DENO_NO_UPDATE_CHECK": "1"}
+        deno = Process(command, env=env, cwd=folder, stdin=subprocess.PIPE)
+
+        def produce(text: str) -> None:
+            deno.popen.stdin.write(text.encode())
+            deno.stdout.wait_line(f"stored {text}", 45)
+
+        expect_resent_produces_stored_once(cluster, line, produce)
 
 
 if __name__ == "__main__":

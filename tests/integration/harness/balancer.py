@@ -21,6 +21,7 @@ class Fate:
     answer: bytes | None = None  # replaces the node's answer
     cut_after: int | None = None  # bytes of the answer, after which the connection is closed
     stalls: bool = False  # after the cut, the connection stays open and silent
+    spares_refusals: bool = False  # the node's refusals pass whole
 
 
 def _canned(status: int, kind: str, body: str) -> bytes:
@@ -37,6 +38,7 @@ def refusal(status: int, kind: str) -> Fate:
 PASS = Fate()
 LOST_REQUEST = Fate(reaches_node=False, cut_after=0)
 LOST_ANSWER = Fate(cut_after=0)
+LOST_SUCCESS = Fate(cut_after=0, spares_refusals=True)
 WITHHELD_ANSWER = Fate(cut_after=0, stalls=True)
 BAD_GATEWAY = Fate(answer=_canned(502, "text/html", "<p>No</p>"))
 THROTTLED = Fate(False, _canned(429, "text/html", "<p>No</p>"))
@@ -133,6 +135,8 @@ class Balancer(HttpFront):
                 server.sendall(attempt.whole)
                 answer = self._shown(read_answer(server))
             attempt.status = int(answer.split()[1])
+            if fate.spares_refusals and attempt.status >= 400:
+                fate = PASS
         self._closed.wait(self.latency)
         client.sendall((fate.answer or answer)[: fate.cut_after])
         if fate.stalls:

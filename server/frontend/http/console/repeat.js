@@ -52,6 +52,7 @@ export async function produceOnce(path, body) {
       }
       if (node && (type === "wrong_node" || status === 501)) {
         node = "";
+        earlier &&= []; // the browser may send the next attempt to two nodes
         continue;
       }
       if (!earlier) {
