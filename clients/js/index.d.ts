@@ -300,6 +300,8 @@ export interface SubscriptionChange extends SubscriptionSettings, Abortable {
 }
 
 export interface EraseOptions extends Abortable {
+  /** Also takes all namespaces below this one. Not with `before`. */
+  tree?: boolean;
   /** An id or a time. Later events stay. */
   before?: string | Date;
   /** Waits until the bytes have left the node's files. */
@@ -766,7 +768,7 @@ export class Weir {
   previewPolicy(pattern: string, options: PolicyOptions): Promise<PolicyPreview>;
   /** Deletes the policy of exactly this pattern. Throws NotFound. */
   deletePolicy(pattern: string, options?: Abortable): Promise<Change>;
-  /** Removes the events of exactly this namespace for good. It needs an administrator. */
+  /** Removes the events of this namespace, or its tree, for good. It needs an administrator. */
   erase(namespace: string, options?: EraseOptions): Promise<Erased>;
 
   /** Stores the content unless it is there, and resolves to its name, "sha256-...". */

@@ -180,14 +180,17 @@ export class Managing {
 
   /** @type {Declared["erase"]} */
   async erase(namespace, options = {}) {
-    checkOptions(options, "before now signal");
+    checkOptions(options, "tree before now signal");
     checkText(namespace, "the namespace");
-    const { before, now, signal } = options;
+    const { tree = false, before, now, signal } = options;
+    if (typeof tree !== "boolean") {
+      throw new TypeError(`tree is true or false, not a ${typeof tree}`);
+    }
     if ("before" in options && !(before instanceof Date)) {
       checkText(before, "before"); // a missing value must not erase the later events too
     }
     warnOfMissingZone(this.#nodes, before);
-    const target = withParameters("/events", { namespace, before, now });
+    const target = withParameters("/events", { namespace, tree, before, now });
     const call = { method: "DELETE", stores: true, remedy: "call again", signal };
     const waiting = now ? { isHeld: true, patience: ERASE_WAIT_MS } : {};
     const { json } = await this.#nodes.call(target, { ...call, ...waiting });

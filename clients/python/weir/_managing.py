@@ -341,18 +341,26 @@ class Managing:
         return cast(Change, await self._change(Request("DELETE", _token_path(name))))
 
     async def erase(
-        self, namespace: str, *, before: datetime | str | None = None, now: bool = False
+        self,
+        namespace: str,
+        *,
+        tree: bool = False,
+        before: datetime | str | None = None,
+        now: bool = False,
     ) -> Erased:
         """Removes the events of exactly this namespace for good, like `weir rm --namespace`.
 
-        `before`, an id or a time, keeps the later events. With `now`, it waits until the bytes have
-        left this node's files. It needs an administrator.
+        `tree` also takes all namespaces below it. `before`, an id or a time, keeps the later events
+        of one namespace. With `now`, it waits until the bytes have left this node's files. It needs
+        an administrator.
         """
         if not isinstance(namespace, str) or not namespace:
             raise TypeError("erase needs the name of one namespace")
         if not isinstance(before, datetime | str | None):  # False or [] would erase everything
             raise TypeError(f"before is an id or a datetime, not a {type(before).__name__}")
-        query = {"namespace": namespace, "before": time_text(before), "now": now}
+        if not isinstance(tree, bool):
+            raise TypeError(f"tree is True or False, not a {type(tree).__name__}")
+        query = {"namespace": namespace, "tree": tree, "before": time_text(before), "now": now}
         attempts = Attempts(self._cluster, self._cluster.timeout, ERASE_WAIT_SECONDS if now else 0)
         erased: Erased = await attempts.change(Request("DELETE", "/events", query), "call again")
         if erased["unreached"]:

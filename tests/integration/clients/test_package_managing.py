@@ -50,6 +50,18 @@ def erases_exactly_one_namespace(folder: str, package: str) -> None:
 
 
 @scenario
+def erases_a_tree(folder: str, package: str) -> None:
+    node = Server(folder)
+    call = Manager(package, node, token=administrator_token(node))
+    for name in "/users/4", "/users/4/.a/b", "/users/42":
+        node.produce(name, name)
+    call("erase", "/users/4", tree="no", error="Mistake")
+    call("erase", "/users/4", tree=True, before="1h", error="BadRequest")
+    expect_equal(call("erase", "/users/4", tree=True, now=True)["events"], 2, "erased events")
+    expect_equal([event["data"] for event in node.events()], ["/users/42"], "remaining events")
+
+
+@scenario
 def manages_tokens_and_policies(folder, package):
     node = Server(folder)
     call = Manager(package, node, token=administrator_token(node))
