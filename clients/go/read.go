@@ -194,6 +194,9 @@ func (r *reader) connect(ctx context.Context) (opened *exchange, err error) {
 	switch {
 	case r.nextNumber != 0:
 		r.replaying = r.count > 0
+		if r.replaying && c.onPlain != nil {
+			query["from"] = "@" // only an answer's end tells of plain events, so pass all again
+		}
 	case r.cursor != "" && r.cursor != c.From:
 		query["from"] = r.cursor
 	default:

@@ -4,6 +4,9 @@
 // user's code, and the number and id of the last folded event. A load reads on from that very
 // number, so one read both proves that the snapshot belongs to this history and delivers the later
 // events.
+//
+// That read misses plain events with lower ids, which may have arrived late. So a snapshot also has
+// a cursor that covers no plain event, and a load lets the node look for them outside that cursor.
 
 import {
   BadRequest, Denied, Gone, Unavailable, UnknownOutcome, VersionConflict, goneInAggregate,
@@ -12,13 +15,16 @@ import {
 import { checkSame } from "./json.js";
 import { checkOptions, checkText, namespaceTarget } from "./options.js";
 import { produce } from "./produce.js";
-import { Reader, readNewest } from "./reader.js";
+import { EMPTY_CURSOR, Reader, readNewest } from "./reader.js";
 import { dropOld } from "./transact.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
 /** @typedef {import("../index.js").WeirEvent} WeirEvent */
 /** @typedef {import("../index.js").Snapshots<any>} Snapshots */
-/** @typedef {{state: any, version: number, id?: string}} Folded The state after this event. */
+/**
+ * The state after this event. The cursor `checked` covers no plain event of the namespace.
+ * @typedef {{state: any, version: number, id?: string, checked?: string}} Folded
+ */
 /** @typedef {{version: number, item?: WeirEvent}} Newest */
 
 const SNAPSHOTS_KEPT = 2; // so that two revisions that load in turn both find theirs
@@ -125,14 +131,16 @@ class Shelf {
    * @param {WeirEvent} [snapshot] @returns {Folded | undefined}
    */
   open(snapshot) {
-    const { revision, "last-number": number, "last-id": id } = snapshot?.attributes ?? {};
+    const { revision, "last-number": number, "last-id": id, checked: cursor } =
+      snapshot?.attributes ?? {};
     const isValid = /^\d+$/.test(String(number)) && typeof id === "string" && id !== "";
     if (!snapshot || !isValid || revision !== String(this.snapshots.revision)) {
       return undefined;
     }
     const { folder, snapshots: { decode = (value) => value } } = this;
     try {
-      return { state: decode(snapshot.json()), version: Number(number), id };
+      const checked = typeof cursor === "string" ? cursor : undefined;
+      return { state: decode(snapshot.json()), version: Number(number), id, checked };
     } catch (error) { // the events can replace it
       this.nodes.warnOnce(`a snapshot in ${folder} cannot be decoded`, `${this.name}: ${error}`);
       return undefined;
@@ -143,12 +151,13 @@ class Shelf {
    * Stores a snapshot if it is due. The load has succeeded, so a failure is a warning.
    * @param {Folded} folded @param {number} newEvents @param {Newest} newest
    */
-  async save({ state, version, id = "" }, newEvents, { version: expect, item }) {
+  async save({ state, version, id = "", checked }, newEvents, { version: expect, item }) {
     const { nodes, name, folder, signal, snapshots: { revision, every = EVERY } } = this;
     if (newEvents < every || this.#wasJustRefused(version)) {
       return;
     }
-    const attributes = { revision: String(revision), "last-number": version, "last-id": id };
+    const attributes =
+      { revision: String(revision), "last-number": version, "last-id": id, checked };
     try {
       if (item && !item.attributes["last-id"]) { // they would be trimmed
         throw new TypeError(`${name} has other events: choose another folder`);
@@ -255,7 +264,12 @@ export class Loader {
       const start = shelf.open(snapshot);
       const folded = start && await this.#fold(start);
       if (start && folded) {
-        await shelf.save(folded, folded.version - start.version, newest);
+        if (!this.skipPlain) {
+          folded.checked = await this.#checkPlain(start.checked);
+        }
+        // Without a cursor in the snapshot, each load would check the whole history.
+        const saved = folded.checked && !start.checked ? 0 : start.version;
+        await shelf.save(folded, folded.version - saved, newest);
         return folded;
       }
       snapshot = left > 0 ? await shelf.before(snapshot) : undefined;
@@ -263,6 +277,30 @@ export class Loader {
     const folded = await this.#foldAll();
     await shelf.save(folded, folded.version, newest);
     return folded;
+  }
+
+  /**
+   * Throws Conflict if a plain event is outside the cursor. Returns a newer cursor.
+   * @param {string} [checked] @returns {Promise<string | undefined>}
+   */
+  async #checkPlain(checked) {
+    const { nodes, target, signal } = this;
+    const fromNumber = Number.MAX_SAFE_INTEGER; // so that no event is sent
+    const options = { start: checked ?? EMPTY_CURSOR, fromNumber, onGone() {}, signal };
+    let hasPlain = false;
+    const reader = new Reader(nodes, target, options, () => (hasPlain = true));
+    try {
+      await reader.toArray();
+    } catch (error) { // the cursor may be of another cluster, or ahead of a restored backup
+      if (checked && error instanceof BadRequest) {
+        return this.#checkPlain();
+      }
+      throw error;
+    }
+    if (hasPlain) {
+      throw plainInHistory(this.namespace);
+    }
+    return reader.cursor;
   }
 
   async #foldAll() {
@@ -305,6 +343,7 @@ export class Loader {
     if (hasPlain && !this.skipPlain) {
       throw plainInHistory(this.namespace);
     }
-    return isProven ? { state, version, id } : undefined;
+    const checked = start.id || hasPlain ? start.checked : reader.cursor;
+    return isProven ? { state, version, id, checked } : undefined;
   }
 }

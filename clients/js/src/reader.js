@@ -12,6 +12,7 @@ import {
 } from "./options.js";
 import { Search } from "./search.js";
 
+export const EMPTY_CURSOR = "@";
 const HEARTBEAT_MAX = 2500;
 const OPTIONS = "start fromId since last fromNumber latest limit follow attributes " +
   "anyAttributes parent order until before onGone onRestore onCaughtUp waitFor linearizable signal";
@@ -157,13 +158,15 @@ export class Reader {
   /** Returns the target of the next request. */
   #nextTarget() {
     const { start, since, last, latest, follow, ...options } = this.#options;
-    const isAtStart = this.cursor === undefined || this.cursor === start;
+    const isAtStart = this.cursor === undefined || this.cursor === start || this.#onPlain;
     const place = isAtStart ? { from: start, since, last } : { from: this.cursor };
     const number = this.#nextNumber;
     // The new answer's marks may lie before the events that were already yielded.
     this.#keepsCursor = number !== undefined && number !== options.fromNumber;
+    // Only the end of an answer tells of plain events, so a resumed history passes all again.
+    const from = this.#onPlain && this.#keepsCursor ? EMPTY_CURSOR : undefined;
     return withParameters(this.#target, {
-      ...(number === undefined ? place : {}),
+      ...(number === undefined ? place : { from }),
       "from-number": number ?? options.fromNumber,
       limit: this.#left === Infinity ? undefined : this.#left,
       until: options.until,

@@ -3,6 +3,9 @@
 A snapshot is a numbered event whose data is the state. Its attributes name the revision of the
 user's code, and the number and id of the last folded event. A load reads on from that very number,
 so one read both proves that the snapshot belongs to this history and delivers the later events.
+
+That read misses plain events with lower ids, which may have arrived late. So a snapshot also has a
+cursor that covers no plain event, and a load lets the node look for them outside that cursor.
 """
 
 import contextlib
@@ -11,7 +14,7 @@ import json
 import re
 from collections.abc import Callable
 from contextvars import ContextVar
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, replace
 from typing import Any, Generic, TypeVar
 
 from ._cluster import Cluster
@@ -29,11 +32,12 @@ from ._errors import (
 )
 from ._events import Event, pattern_of, to_json
 from ._producing import store
-from ._reading import HistoryEvents, Newest, read_newest
+from ._reading import EMPTY_CURSOR, HistoryEvents, Newest, read_newest
 from ._transacting import drop_old
 
 State = TypeVar("State")
 
+NUMBER_MAX = 2**53 - 1
 REFUSALS_REMEMBERED = 10_000
 SNAPSHOTS_KEPT = 2  # so that two revisions that load in turn both find theirs
 
@@ -105,6 +109,7 @@ class _Folded(Generic[State]):
     state: State
     number: int = 0
     id: str | None = None
+    checked: str | None = None  # a cursor that covers no plain event of the namespace
 
 
 def _encode_checked(state: object, snapshots: Snapshots) -> bytes:
@@ -163,12 +168,34 @@ class Loader(Generic[State]):
         snapshot = newest.event
         for left in reversed(range(SNAPSHOTS_KEPT)):
             if (start := shelf.open(snapshot)) and (folded := await self._fold(start)):
-                await shelf.save(folded, folded.number - start.number, newest)
+                if not self._skip_plain:
+                    folded = replace(folded, checked=await self._check_plain(start.checked))
+                # Without a cursor in the snapshot, each load would check the whole history.
+                saved = 0 if folded.checked and not start.checked else start.number
+                await shelf.save(folded, folded.number - saved, newest)
                 return folded
             snapshot = await shelf.before(snapshot) if left else None
         folded = await self._fold_all()
         await shelf.save(folded, folded.number, newest)
         return folded
+
+    async def _check_plain(self, checked: str | None) -> str | None:
+        """Raises Conflict if a plain event is outside the cursor. Returns a newer cursor."""
+        query = {
+            "namespace": pattern_of(self._namespace),
+            "from": checked or EMPTY_CURSOR,
+            "from-number": NUMBER_MAX,  # so that no event is sent
+        }
+        try:
+            async with HistoryEvents(self._cluster, query, on_gone=lambda _: None) as events:
+                await anext(events, None)
+        except BadRequest:  # the cursor is of another cluster, or ahead of a restored backup
+            if not checked:
+                raise
+            return await self._check_plain(None)
+        if events.has_skipped_plain:
+            raise plain_in_history(self._namespace)
+        return events.cursor
 
     async def _fold_all(self) -> _Folded[State]:
         folded = await self._fold(_Folded(self._aggregate.initial()))
@@ -195,7 +222,8 @@ class Loader(Generic[State]):
             raise gone_in_aggregate(self._namespace, gone) from None
         if events.has_skipped_plain and not self._skip_plain:
             raise plain_in_history(self._namespace)
-        return _Folded(state, last.number or 0, last.id) if last else start
+        checked = start.checked if start.id or events.has_skipped_plain else events.cursor
+        return _Folded(state, last.number or 0, last.id, checked) if last else start
 
 
 class _Shelf:
@@ -228,10 +256,11 @@ class _Shelf:
         number, id = (snapshot.attributes.get(key) for key in ("last-number", "last-id"))
         if not (isinstance(number, str) and number.isdecimal() and id and isinstance(id, str)):
             return None
-        decode = self._snapshots.decode
+        decode, cursor = self._snapshots.decode, snapshot.attributes.get("checked")
+        checked = cursor if isinstance(cursor, str) else None
         try:
             value = snapshot.json()
-            return _Folded(decode(value) if decode else value, int(number), id)
+            return _Folded(decode(value) if decode else value, int(number), id, checked)
         except Exception as error:  # the events can replace it
             subject = f"a snapshot in {self._folder} cannot be decoded"
             self._cluster.warn_once(subject, f"{self._name}: {error!r}")
@@ -246,6 +275,7 @@ class _Shelf:
             "revision": str(snapshots.revision),
             "last-number": folded.number,
             "last-id": folded.id,
+            "checked": folded.checked,
         }
         try:
             if newest.event and "last-id" not in newest.event.attributes:  # they would be trimmed

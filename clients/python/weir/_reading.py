@@ -14,6 +14,8 @@ from ._search import Search
 OnGone = Callable[[Removal], object]
 OnRestore = Literal["fail", "continue"]
 
+EMPTY_CURSOR = "@"
+
 
 class Newest(NamedTuple):
     """The version of a namespace, and its newest numbered event that has not been removed."""
@@ -264,3 +266,10 @@ class HistoryEvents(AsyncEvents):
 
     def _note_plain(self) -> None:
         self.has_skipped_plain = True
+
+    def _request(self) -> Request:
+        """Only the end of an answer tells of plain events, so a resumed read passes all again."""
+        query = self._query
+        if self._next_number not in (None, query["from-number"]):
+            query = query | {"from-number": self._next_number, "from": EMPTY_CURSOR}
+        return Request("GET", "/events", query)

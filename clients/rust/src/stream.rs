@@ -222,6 +222,10 @@ impl Progress {
             request.remove(STARTS);
             request.set("from-number", number);
             self.keeps_cursor = self.next_number != self.read.from_number;
+            if self.keeps_cursor && !self.read.warns_of_plain {
+                // Only the end of an answer tells of plain events, so a history passes all again.
+                request.set("from", "@");
+            }
         } else if let Some(cursor) = &self.read.cursor {
             request.set("from", cursor);
         }

@@ -91,6 +91,42 @@ def a_named_aggregate_has_its_own_snapshots_in_both_packages(folder):
 
 
 @scenario
+def a_plain_event_before_the_snapshot_fails_the_load(folder: str, package: str) -> None:
+    node = Server(folder)
+    client = Client(package, node)
+    deposit(client, 1)
+    [plain] = node.produce(NAME, "-5")
+    deposit(client, 3)
+    asked = {"namespace": NAME, "snapshots": SNAPSHOTS}
+    expect_equal(client.ask("load", **asked, skip_plain=True), [40, 4, 4])
+    client.fails("Conflict", "load", **asked)
+    trim(client, 4)
+    client.fails("Conflict", "load", **asked)
+    remove(node, plain)
+    expect_equal([load(client), load(client)], [[40, 4, 0]] * 2)
+    expect_equal(snapshots_of(node), [4, 4], "snapshots, of which the second has a cursor")
+
+
+@scenario
+def a_plain_event_that_arrives_after_the_snapshot_fails_the_load(folder: str, package: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        client = Client(package, cluster[1])
+        deposit(client, 1)
+        cluster.wait_equal()
+        cluster[1].stop()
+        cluster[2].stop()
+        cluster[3].produce(NAME, "-5", options=("--replicas", "1"))
+        cluster[3].stop()
+        cluster[1].start()
+        cluster[2].start()
+        deposit(client, 3)
+        expect_equal(load(client), [40, 4, 4], "the load without that event")
+        cluster[3].start()
+        cluster.wait_equal()
+        client.fails("Conflict", "load", namespace=NAME, snapshots=SNAPSHOTS)
+
+
+@scenario
 def a_plain_event_fails_each_load_and_no_snapshot_hides_it(folder, package):
     node = Server(folder)
     client = Client(package, node)

@@ -7,6 +7,7 @@ import os
 import pathlib
 import time
 
+from harness.answer_cutter import AnswerCutter
 from harness.certificates import Authority
 from harness.cluster import Cluster
 from harness.http_front import HttpFront, Seen
@@ -111,6 +112,21 @@ def an_update_fails_at_a_plain_event_unless_it_may_skip_it(folder: str, package:
 
 def mistake_in(package: str) -> str:
     return {"go": "BadRequest", "java": "WeirError"}.get(package, "Mistake")
+
+
+@scenario
+def an_update_that_resumes_its_read_still_fails_at_a_plain_event(folder: str, package: str) -> None:
+    node = Server(folder)
+    node.produce("/a", "100", options=("--expect", "none"))
+    [plain] = node.produce("/a", "-100")
+    node.produce("/a", *["0"] * 100, options=("--expect", "any"))
+    with AnswerCutter(node, 8000) as cutter:
+        client = Client(package, cutter)
+        client.fails("Conflict", "withdraw", namespace="/a", amount=90)
+        expect(cutter.cuts > 0, "the read was not cut off")
+        remove(node, plain)
+        client = Client(package, cutter, node)
+        expect_equal(client.ask("withdraw", namespace="/a", amount=90)["number"], 102, "the number")
 
 
 @scenario

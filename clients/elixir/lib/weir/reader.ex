@@ -111,8 +111,10 @@ defmodule Weir.Reader do
   end
 
   defp connect(reader) do
-    request = HTTP.request("GET", "/events", [limit: reader.left] ++ query(reader))
     behind? = reader.next_number not in [nil, reader.query[:from_number]]
+    # Only the end of an answer tells of plain events, so a resumed history passes all again.
+    from = if behind? and is_exception(reader.opts.on_plain), do: [from: "@"], else: []
+    request = HTTP.request("GET", "/events", [limit: reader.left] ++ from ++ query(reader))
 
     case Attempts.run(reader.attempts, request) do
       {{:ok, _status, %HTTP{} = conn}, attempts} ->

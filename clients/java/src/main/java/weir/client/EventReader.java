@@ -188,7 +188,9 @@ public final class EventReader implements Iterable<Event>, AutoCloseable {
     Parameters rest = query.hasAny("limit") ? query.with("limit", left) : query;
     if (resumesByNumber && lastNumber > 0) {
       marksLag = true; // the new answer's marks may lie before the events that were returned
-      return rest.without("from", "since", "last").with("from-number", lastNumber + 1);
+      rest = rest.without("from", "since", "last").with("from-number", lastNumber + 1);
+      // Only the end of an answer tells of plain events, so a history passes all of them again.
+      return onPlain == null ? rest : rest.with("from", "@");
     }
     boolean startsAtNumber = resumesByNumber && !query.hasAny("from", "since", "last");
     if (startsAtNumber || cursor == null || cursor.equals(query.values().get("from"))) {
