@@ -14,6 +14,7 @@ cli_library = static_library(
     'admin/access_derive.c',
     'admin/clients.c',
     'admin/cluster.c',
+    'admin/cluster_dots.c',
     'admin/cluster_options.c',
     'admin/cluster_presence.c',
     'admin/cluster_print.c',

@@ -614,6 +614,8 @@ int weir_result_policy(const struct weir_result *result, const struct weir_polic
         .keep_ms = policy.keep_ms,
         .obstacle = view(policy.obstacle),
         .keep_after_done_ms = policy.keep_after_done_ms,
+        .spares_links = policy.dots == DOTS_MATCHED_BUT_LINKS,
+        .skips_leading_dots = glob_pattern_skips_dots(policy.glob, policy.dots),
     };
     struct bytes name;
     while (policy_next_name(&policy.done_by, &name)) {

@@ -2010,6 +2010,12 @@ components:
         keep_ms: *integer_or_null
         keep_after_done_ms: *integer
         obstacle: {type: string, description: Why done_by removes nothing now.}
+        skips_leading_dots: &skips_dots
+          type: boolean
+          description: It has the rule from before format 5, and misses names such as /files/.env.
+        reaches_links: &reaches_links
+          type: boolean
+          description: It has that rule, and may match names in /.links without beginning so.
     PolicyPreview:
       type: object
       required: [events, bytes, at_least, text]
@@ -2017,6 +2023,8 @@ components:
         events: *integer
         bytes: *integer
         at_least: {type: boolean, description: Counting stopped early.}
+        skips_leading_dots: *skips_dots
+        reaches_links: *reaches_links
         text: &remark {type: string, description: A remark for people. It may be empty.}
     Change:
       description: >-
@@ -2029,6 +2037,8 @@ components:
         everywhere: &everywhere
           type: boolean
           description: All members have the change. Otherwise text names those that lack it.
+        skips_leading_dots: *skips_dots
+        reaches_links: *reaches_links
         text: *remark
     NewToken:
       type: object
@@ -2136,6 +2146,7 @@ components:
         acknowledged: *integer_or_null
         parked: *integer_or_null
         at_open_limit: *boolean
+        skips_leading_dots: *skips_dots
         attached:
           type: array
           items:

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "client-cli/admin/cluster_dots.h"
 #include "client-cli/admin/cluster_options.h"
 #include "client-cli/admin/cluster_presence.h"
 #include "client-cli/admin/cluster_print.h"
@@ -191,7 +192,8 @@ static int run(struct cli *cli, int argc, char **argv)
     char presence[CLUSTER_PRESENCE_LENGTH] = "";
     int status = kind == WEIR_CLUSTER_RETIRE || kind == WEIR_CLUSTER_LOST
                      ? find_presence(cli, &options, presence)
-                     : 0;
+                 : kind == WEIR_CLUSTER_UPGRADE ? cluster_dots_tell(cli)
+                                                : 0;
     // A missing --yes is wrong usage, whether or not a node answers.
     if (status == 0 || (!options.is_sure && !confirm_can_ask())) {
         status = make_sure(cli, &options, address, presence);

@@ -1,5 +1,6 @@
 // The command line compares the policies itself. Where it cannot tell whether two patterns or
-// limits conflict, it reports them: a needless line is better than a silent loss.
+// limits conflict, it reports them: a needless line is better than a silent loss. It assumes the
+// cluster's rule for dots, although the node may keep the earlier, narrower one.
 //
 // In JSON, `replaces` has the old limits, and `cuts_short` and `cut_short_by` the overlapping
 // policies. `blobs`, `programs`, `links` and `connectors` count those that the pattern matches, or
@@ -98,15 +99,17 @@ int policy_from_listed(const struct weir_policy *listed, struct buffer *names,
             return err;
         }
     }
-    *policy_out = (struct policy){.glob = bytes_from(listed->pattern),
-                                  .age_ms = listed->age_ms,
-                                  .events = listed->events,
-                                  .bytes = listed->bytes,
-                                  .last = listed->last,
-                                  .done_by = buffer_bytes(names),
-                                  .keep_ms = listed->keep_ms,
-                                  .keep_after_done_ms = listed->keep_after_done_ms,
-                                  .obstacle = bytes_from(listed->obstacle)};
+    *policy_out =
+        (struct policy){.glob = bytes_from(listed->pattern),
+                        .dots = listed->spares_links ? DOTS_MATCHED_BUT_LINKS : DOTS_SKIPPED,
+                        .age_ms = listed->age_ms,
+                        .events = listed->events,
+                        .bytes = listed->bytes,
+                        .last = listed->last,
+                        .done_by = buffer_bytes(names),
+                        .keep_ms = listed->keep_ms,
+                        .keep_after_done_ms = listed->keep_after_done_ms,
+                        .obstacle = bytes_from(listed->obstacle)};
     return 0;
 }
 
@@ -195,7 +198,7 @@ static int compare_policy(struct comparison *comparison, const struct weir_polic
     if (bytes_equal(other.limits.glob, comparison->rule.limits.glob)) {
         return add_relation(comparison, RELATION_REPLACES, &other.limits);
     }
-    err = glob_compile(other.limits.glob, &other.glob, NULL);
+    err = glob_compile_with(other.limits.glob, other.limits.dots, &other.glob, NULL);
     if (err != 0) {
         return err;
     }
@@ -231,8 +234,6 @@ static int compare_policies(struct comparison *comparison, const struct weir_res
         }
     }
     const struct buffer *related = comparison->related;
-    json_write(json, ",\"policy\":");
-    policy_json_write(json, &comparison->rule.limits);
     write_related(json, ",\"replaces\":", &related[RELATION_REPLACES],
                   related[RELATION_REPLACES].length > 0 ? "" : "null");
     write_related(json, ",\"cuts_short\":[", &related[RELATION_CUTS_SHORT], "]");
@@ -278,7 +279,7 @@ static bool count_matches(struct weir *weir, const char *pattern, const struct g
     return result->has_more || outcome != WEIR_NOTHING;
 }
 
-// Wildcards skip a name part that begins with a dot, so the pattern must spell that dot out.
+// No wildcard matches the dot of LINK_FOLDER, so the pattern must spell it out.
 static bool skips_folder(const struct comparison *comparison, const struct folder *folder)
 {
     struct bytes pattern = comparison->rule.limits.glob;
@@ -362,22 +363,11 @@ static void warn_of_unnamed(struct comparison *comparison, struct weir *weir,
 
 // --- All effects ---------------------------------------------------------------------------------
 
-static void explain_dots(struct comparison *comparison, struct json_writer *json)
-{
-    bool is_exact;
-    (void)glob_prefix(comparison->rule.glob, &is_exact);
-    bool skips_dots = !is_exact && !glob_is_everything(comparison->rule.glob);
-    json_write_format(json, ",\"skips_leading_dots\":%s", skips_dots ? "true" : "false");
-    if (skips_dots) {
-        json_write(&comparison->text, "its wildcards skip name parts that begin with a dot, such "
-                                      "as .env: those namespaces need a policy of their own\n");
-    }
-}
-
 static int compare(struct comparison *comparison, struct weir *weir, const struct weir_result *list,
                    struct json_writer *json)
 {
-    int err = glob_compile(comparison->rule.limits.glob, &comparison->rule.glob, NULL);
+    int err = glob_compile_with(comparison->rule.limits.glob, comparison->rule.limits.dots,
+                                &comparison->rule.glob, NULL);
     if (err != 0) {
         return err;
     }
@@ -391,7 +381,6 @@ static int compare(struct comparison *comparison, struct weir *weir, const struc
     if (comparison->rule.limits.done_by.length > 0) {
         warn_of_unnamed(comparison, weir, json);
     }
-    explain_dots(comparison, json);
     return json->err != 0 ? json->err : comparison->text.err;
 }
 
@@ -411,6 +400,8 @@ int policy_effects_find(struct policy_effects *effects, const struct cli *cli, s
     buffer_clear(&effects->text);
     buffer_clear(&effects->json);
     struct comparison comparison = {.rule.limits = *policy, .text.out = &effects->text};
+    bool has_dots = weir_get_dots(weir) == WEIR_DOTS_MATCH;
+    comparison.rule.limits.dots = has_dots ? DOTS_MATCHED_BUT_LINKS : DOTS_SKIPPED;
     struct json_writer json = {.out = &effects->json};
     err = compare(&comparison, weir, list, &json);
     glob_free(comparison.rule.glob);

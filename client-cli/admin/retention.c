@@ -233,7 +233,9 @@ static int print_policy(struct output *output, enum format format, const struct 
         print_limit(output, policy.events, NO_UNIT) != 0 ||
         print_limit(output, policy.bytes, SIZE_UNITS) != 0 ||
         print_limit(output, policy.last, NO_UNIT) != 0 ||
-        status_append_lines(&output->buffer, listed->pattern) != 0) {
+        status_append_plain(&output->buffer, listed->pattern) != 0 ||
+        output_text(output, "%s\n", listed->skips_leading_dots ? " (skips leading dots)" : "") !=
+            0) {
         return ERR_MEMORY;
     }
     return policy.done_by.length > 0 ? print_done_by(output, &policy) : 0;
@@ -270,26 +272,52 @@ static struct policy policy_of(const struct options *options)
                            .keep_after_done_ms = action->keep_after_done_ms};
 }
 
+// Adds the rule for dots from the node's answer to SET, which can be taken only once.
+static struct policy take_policy(const struct options *options, const struct weir_result *result)
+{
+    struct policy policy = policy_of(options);
+    const struct weir_policy *row;
+    bool is_new = weir_result_policy(result, &row) == 0 && row->spares_links;
+    policy.dots = is_new ? DOTS_MATCHED_BUT_LINKS : DOTS_SKIPPED;
+    return policy;
+}
+
+// Returns NULL unless the policy skips leading dots.
+static const char *describe_dots(const struct policy *policy)
+{
+    if (!policy_has_limit(policy) || !glob_pattern_skips_dots(policy->glob, policy->dots)) {
+        return NULL;
+    }
+    return policy->done_by.length > 0
+               ? "it skips leading dots, as in /files/.env. To match them, delete it, and set it "
+                 "again once the cluster has format 5 and its subscriptions match them"
+               : "it skips leading dots, as in /files/.env. To match them, delete it, and set it "
+                 "again once the cluster has format 5";
+}
+
 static int print_change_json(struct output *output, const struct weir_retention_action *action,
-                             const struct weir_removed *removed,
+                             const struct policy *policy, const struct weir_removed *removed,
                              const struct policy_effects *effects)
 {
     struct json_writer to = {.out = &output->buffer};
     removed_open_json(&to, removed, action->is_dry_run);
     json_write_field(&to, ",\"pattern\":", bytes_of_text(action->pattern));
-    if (to.err == 0) {
-        to.err = buffer_append(to.out, buffer_bytes(&effects->json));
+    if (action->kind == WEIR_RETENTION_SET) {
+        json_write(&to, ",\"policy\":");
+        policy_json_write(&to, policy);
+        to.err = to.err != 0 ? to.err : buffer_append(to.out, buffer_bytes(&effects->json));
+        json_write_format(&to, ",\"skips_leading_dots\":%s",
+                          describe_dots(policy) ? "true" : "false");
     }
     json_write(&to, "}\n");
     return to.err;
 }
 
 // Patterns have no control characters, so they are printed as they are.
-static int print_change(struct output *output, const struct options *options,
-                        const struct weir_removed *removed, const struct policy_effects *effects)
+static int print_change(struct output *output, const struct weir_retention_action *action,
+                        const struct policy *policy, const struct weir_removed *removed,
+                        const struct policy_effects *effects)
 {
-    const struct weir_retention_action *action = &options->action;
-    const struct policy policy = policy_of(options);
     struct json_writer to = {.out = &output->buffer};
     if (action->is_dry_run) {
         json_write_format(&to, "would remove %s of ", removed_text(removed).text);
@@ -300,10 +328,11 @@ static int print_change(struct output *output, const struct options *options,
     json_write(&to, action->pattern);
     if (action->kind == WEIR_RETENTION_SET) {
         json_write(&to, action->is_dry_run ? "\nthe policy would keep " : ": keep ");
-        json_write(&to, policy_words(&policy).text);
+        json_write(&to, policy_words(policy).text);
     }
     json_write(&to, "\n");
-    if (to.err != 0 || buffer_append(to.out, buffer_bytes(&effects->text)) != 0) {
+    if (to.err != 0 || buffer_append(to.out, buffer_bytes(&effects->text)) != 0 ||
+        (describe_dots(policy) && output_text(output, "%s\n", describe_dots(policy)) != 0)) {
         return ERR_MEMORY;
     }
     return removed->text.length > 0 ? status_append_lines(&output->buffer, removed->text) : 0;
@@ -322,7 +351,7 @@ static int confirm_policy(const struct cli *cli, struct weir *weir, const struct
                           struct policy_effects *effects, struct weir_removed *count_out)
 {
     struct weir_retention_action action = options->action;
-    const struct policy policy = policy_of(options);
+    struct policy policy = policy_of(options);
     const struct weir_result *result;
     char question[QUESTION_SIZE];
     int status = policy_effects_find(effects, cli, weir, &policy);
@@ -335,11 +364,15 @@ static int confirm_policy(const struct cli *cli, struct weir *weir, const struct
         return status;
     }
     *count_out = *result->removed;
+    policy = take_policy(options, result);
     cli_say("the new policy of %s keeps %s", action.pattern, policy_words(&policy).text);
     for (struct bytes rest = buffer_bytes(&effects->text); rest.length > 0;) {
         size_t length = (size_t)((const uint8_t *)memchr(rest.data, '\n', rest.length) - rest.data);
         cli_say("%.*s", (int)length, (const char *)rest.data);
         rest = bytes_of(rest.data + length + 1, rest.length - length - 1);
+    }
+    if (describe_dots(&policy)) {
+        cli_say("%s", describe_dots(&policy));
     }
     snprintf(question, sizeof question,
              "remove %s of %s now, and more as they pass the limits, from all nodes, for good?",
@@ -397,11 +430,12 @@ static int print_result(struct output *output, const struct options *options,
     if (options->action.kind == WEIR_RETENTION_LIST) {
         return print_list(output, options->format, result);
     }
+    const struct policy policy = take_policy(options, result);
     count.text = result->removed->text;
     const struct weir_removed *removed = options->action.is_dry_run ? result->removed : &count;
     return options->format == FORMAT_JSON
-               ? print_change_json(output, &options->action, removed, effects)
-               : print_change(output, options, removed, effects);
+               ? print_change_json(output, &options->action, &policy, removed, effects)
+               : print_change(output, &options->action, &policy, removed, effects);
 }
 
 static int report_unreached(const struct weir_result *result)

@@ -12,8 +12,7 @@
 // A paragraph for --help.
 #define PATTERNS_HELP                                                                              \
     "In a pattern, * matches within one part of a name, and ** matches any number of parts. "      \
-    "Wildcards skip a part that begins with a dot: '/files/**' does not match /files/.env, but "   \
-    "'/files/.*' does. '**' alone matches every name outside /$weir."
+    "'**' alone matches every name outside /$weir."
 
 // The patterns of -n.
 struct patterns {

@@ -59,9 +59,7 @@ bool name_slips_find(struct name_slips *slips, struct weir *weir, const char *na
     clean(name, meant);
     bool is_pattern = strchr(name, '*');
     bool is_usual = strcmp(name, meant) == 0 || strcmp(name, "/") == 0;
-    const char *dot = strstr(name, "/.");
-    if ((!is_pattern && is_usual && !dot) || slips->told.length > TOLD_BYTES_MAX ||
-        is_told(slips, name) ||
+    if ((!is_pattern && is_usual) || slips->told.length > TOLD_BYTES_MAX || is_told(slips, name) ||
         buffer_append(&slips->told, bytes_of(name, strlen(name) + 1)) != 0 ||
         has_events(weir, name)) {
         return false;
@@ -72,11 +70,6 @@ bool name_slips_find(struct name_slips *slips, struct weir *weir, const char *na
             "produce does not expand '*': these events go to a namespace called '%.100s', and "
             "consumers of the namespaces that match it will not see them",
             name);
-    } else if (is_usual) {
-        reason_set(text_out, 0,
-                   "patterns such as '%.*s/**' skip '%.80s', because wildcards do not match a "
-                   "leading dot: read it by its name, or without a pattern",
-                   dot - name < 60 ? (int)(dot - name) : 0, name, name);
     } else {
         reason_set(
             text_out, 0,

@@ -64,6 +64,11 @@ static int wanted(struct output *output, const struct weir_definition *definitio
                                        definition->any_attributes_count);
 }
 
+static const char *dots_remark(const struct weir_subscription_row *row)
+{
+    return row->skips_leading_dots ? " (skips leading dots)" : "";
+}
+
 int subscriptions_print_head(struct output *output)
 {
     return output_text(output, "%12s %14s %9s %9s %9s  %s\n", "LAG", "LAG TIME", "CONSUMERS",
@@ -85,7 +90,9 @@ int subscriptions_print_line(struct output *output, const struct weir_subscripti
         err = output_text(output, "%14s %9s %9s %9s  ", "-", "-", "-", parked);
     }
     err = err != 0 ? err : status_append_plain(&output->buffer, row->name);
-    return err != 0 ? err : output_text(output, "%s\n", row->is_paused ? " (paused)" : "");
+    return err != 0
+               ? err
+               : output_text(output, "%s%s\n", row->is_paused ? " (paused)" : "", dots_remark(row));
 }
 
 static int print_backoff(struct output *output, const struct weir_subscription_row *row)
@@ -140,6 +147,7 @@ static int print_definition(struct output *output, const struct weir_subscriptio
     int err = status_append_plain(&output->buffer, row->name);
     err = err != 0 ? err : output_text(output, "\n  generation   %s\n  wants        ", generation);
     err = err != 0 ? err : wanted(output, definition);
+    err = err != 0 ? err : output_text(output, "%s", dots_remark(row));
     if (err == 0 && definition->time_min_ms > 0) {
         char time[TIMESTAMP_TEXT_LENGTH + 1];
         timestamp_format(definition->time_min_ms, time);
@@ -370,6 +378,8 @@ int subscriptions_print_json(struct output *output, const struct weir_subscripti
         .parked = row->parked,
     };
     convert_definition(row->definition, &converted.definition);
+    subscription_definition_set_dots(&converted.definition,
+                                     row->skips_leading_dots ? DOTS_SKIPPED : DOTS_MATCHED);
     converted.definition.is_numbered = row->is_redis_group;
     converted.definition.is_paused = row->is_paused;
     converted.definition.rate_events = row->rate_events;

@@ -110,9 +110,14 @@ struct weir_policy {
     uint64_t keep_ms;
     struct weir_bytes obstacle; // for people: why `done_by` removes nothing now; may be empty
     uint64_t keep_after_done_ms;
+    // Its wildcards match leading dots, and it takes nothing below /.links unless its pattern
+    // begins so. Policies from before cluster format 5 keep the earlier rule.
+    bool spares_links;
+    bool skips_leading_dots; // it has the earlier rule, and misses names for that reason
 };
 
-// RETENTION, from LIST: takes the next policy, like weir_result_event.
+// RETENTION, from LIST: takes the next policy, like weir_result_event. From SET: the new policy,
+// unless the node is too old to tell.
 WEIR_API int weir_result_policy(const struct weir_result *result,
                                 const struct weir_policy **policy_out) WEIR_MUST_CHECK;
 

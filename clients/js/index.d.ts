@@ -428,6 +428,10 @@ export interface Policy {
   keepAfterDoneMs?: number;
   /** Why `doneBy` removes nothing now. */
   obstacle?: string;
+  /** It has the rule from before format 5, and misses names such as /files/.env. */
+  skipsLeadingDots?: boolean;
+  /** It has that rule, and may match names in /.links. */
+  reachesLinks?: boolean;
 }
 
 /** The events that a policy would remove now. With `atLeast`, counting has stopped early. */
@@ -495,6 +499,7 @@ export interface Subscription {
   acknowledged: number | undefined;
   parked: number | undefined;
   atOpenLimit: boolean;
+  skipsLeadingDots?: boolean;
   attached?: Record<string, string | number>[];
   gone?: Record<string, unknown>;
   /** After a reset that has skipped unfinished events. A policy may remove `removed` of them. */

@@ -147,6 +147,8 @@ void subscription_json_open(struct json_writer *to, const struct subscription_ro
     write_number(to, "parked", row->parked, is_known);
     json_write_format(to, ",\"at_open_limit\":%s",
                       truth_text(row->flags & SUBSCRIPTION_ROW_AT_OPEN_LIMIT));
+    json_write_format(to, ",\"skips_leading_dots\":%s",
+                      truth_text(subscription_definition_skips_dots(&row->definition)));
 }
 
 void subscription_json_write_consumer(struct json_writer *to,
@@ -181,6 +183,30 @@ void gone_json_write_numbers(struct json_writer *to, struct number_range numbers
     }
 }
 
+// Whether it may match names in /.links only because it has the old rule.
+static bool reaches_links(const struct policy *policy)
+{
+    struct glob *own = NULL;
+    struct glob *sparing = NULL;
+    bool reaches = policy->dots == DOTS_SKIPPED &&
+                   (glob_compile(policy->glob, &own, NULL) ||
+                    glob_compile_with(policy->glob, DOTS_MATCHED_BUT_LINKS, &sparing, NULL) ||
+                    !glob_covers(sparing, own));
+    glob_free(own);
+    glob_free(sparing);
+    return reaches;
+}
+
+void policy_json_write_dots(struct json_writer *to, const struct policy *policy)
+{
+    if (glob_pattern_skips_dots(policy->glob, policy->dots)) {
+        json_write(to, ",\"skips_leading_dots\":true");
+    }
+    if (reaches_links(policy)) {
+        json_write(to, ",\"reaches_links\":true");
+    }
+}
+
 void policy_json_write(struct json_writer *to, const struct policy *policy)
 {
     json_write_field(to, "{\"pattern\":", policy->glob);
@@ -203,6 +229,7 @@ void policy_json_write(struct json_writer *to, const struct policy *policy)
     if (policy->obstacle.length > 0) {
         json_write_field(to, ",\"obstacle\":", policy->obstacle);
     }
+    policy_json_write_dots(to, policy);
     json_write(to, "}");
 }
 

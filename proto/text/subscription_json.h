@@ -27,5 +27,9 @@ void gone_json_write_numbers(struct json_writer *to, struct number_range numbers
 
 void policy_json_write(struct json_writer *to, const struct policy *policy);
 
+// Writes only its keys `skips_leading_dots` and `reaches_links`, if they are true, each after a
+// comma.
+void policy_json_write_dots(struct json_writer *to, const struct policy *policy);
+
 // Writes a whole object. `text` says the same for people.
 void skipped_json_write(struct json_writer *to, const struct skipped_jobs *jobs, struct bytes text);

@@ -66,10 +66,32 @@ static bool has_pattern(const struct subscription_definition *definition, struct
     return definition->entries_count == 0;
 }
 
+// Whether a subscription with the policy's pattern misses names of the policy because of its rule.
+// Without memory it says so too, which only delays the removal.
+static bool misses_dots(const struct subscription_definition *definition,
+                        const struct policy *policy)
+{
+    if (policy->dots == DOTS_SKIPPED || !subscription_definition_skips_dots(definition)) {
+        return false;
+    }
+    struct glob *glob = NULL;
+    struct filter *wanted = NULL;
+    bool is_covered = false;
+    if (glob_compile_with(policy->glob, policy->dots, &glob, NULL) == 0 &&
+        filter_new(definition->entries, definition->entries_count, &wanted, NULL) == 0) {
+        for (size_t i = 0; i < filter_globs_count(wanted); i++) {
+            is_covered |= glob_covers(filter_glob(wanted, i), glob);
+        }
+    }
+    filter_unref(wanted);
+    glob_free(glob);
+    return !is_covered;
+}
+
 // A position also passes the events that the subscription does not want. Returns why it does not
 // prove that an event of the pattern is finished, or NULL if it does.
 static const char *find_misfit(const struct subscription_definition *definition,
-                               struct bytes pattern)
+                               const struct policy *policy)
 {
     if (definition->is_transient) {
         return "is transient, so its position is not stored";
@@ -80,7 +102,12 @@ static const char *find_misfit(const struct subscription_definition *definition,
     if (definition->attributes_count > 0 || definition->timestamp_min_ms != 0) {
         return "skips events by attribute or time";
     }
-    return has_pattern(definition, pattern) ? NULL : "has neither the policy's pattern nor '**'";
+    if (!has_pattern(definition, policy->glob)) {
+        return "has neither the policy's pattern nor '**'";
+    }
+    return misses_dots(definition, policy)
+               ? "skips leading dots (delete the policy and set it again, to give it that rule)"
+               : NULL;
 }
 
 // Fails with ERR_INVALID and the obstacle, or with ERR_MEMORY. Then there is nothing to free.
@@ -94,7 +121,7 @@ static int find_progress(const struct retention *retention, const struct policy 
     if (err == ERR_MEMORY) {
         return err;
     }
-    const char *misfit = err ? "does not exist" : find_misfit(&progress->definition, policy->glob);
+    const char *misfit = err ? "does not exist" : find_misfit(&progress->definition, policy);
     if (!misfit) {
         return 0;
     }
@@ -156,7 +183,29 @@ bool done_limit_has_obstacle(const struct retention *retention, const struct pol
 
 bool done_limit_fits(const struct policy *policy, const struct subscription_definition *definition)
 {
-    return find_misfit(definition, policy->glob) == NULL;
+    return find_misfit(definition, policy) == NULL;
+}
+
+int done_limit_needs_skipped_dots(const struct retention *retention, const struct policy *policy,
+                                  bool *is_needed_out)
+{
+    assert(groups_are_folded(retention->groups));
+    bool is_needed = false;
+    struct bytes name;
+    for (struct bytes rest = policy->done_by; policy_next_name(&rest, &name);) {
+        struct progress progress;
+        int err = groups_stored_progress(retention->groups, name, &progress);
+        if (err == ERR_MEMORY) {
+            return err;
+        }
+        if (err == 0) {
+            is_needed |= has_pattern(&progress.definition, policy->glob) &&
+                         misses_dots(&progress.definition, policy);
+            position_deinit(&progress.done);
+        }
+    }
+    *is_needed_out = is_needed;
+    return 0;
 }
 
 bool done_limit_confirm(struct enforcement *enforcement)

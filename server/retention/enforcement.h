@@ -146,6 +146,10 @@ bool done_limit_has_obstacle(const struct retention *retention, const struct pol
                              struct reason *obstacle);
 // Returns whether the position of such a subscription can let the policy remove events.
 bool done_limit_fits(const struct policy *policy, const struct subscription_definition *definition);
+// Finds out whether a subscription of the policy has its pattern, but skips leading dots that the
+// policy matches. The subscriptions must be folded. ERR_MEMORY.
+int done_limit_needs_skipped_dots(const struct retention *retention, const struct policy *policy,
+                                  bool *is_needed_out) MUST_CHECK;
 void done_limit_deinit(struct done_limit *done);
 
 // Takes all events that are finished now, and leaves those that were finished `keep_after_done_ms`

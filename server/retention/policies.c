@@ -333,10 +333,10 @@ struct event_id policies_newest_change(const struct retention *retention, struct
     return entry ? entry->id : (struct event_id){0};
 }
 
-bool policies_have(const struct retention *retention, struct bytes glob)
+const struct policy *policies_find(const struct retention *retention, struct bytes glob)
 {
     const struct policy_entry *entry = find_entry(retention, glob);
-    return entry && entry->enforcement;
+    return entry && entry->enforcement ? &entry->enforcement->policy : NULL;
 }
 
 static_assert((int)POLICIES_MAX <= (int)PATTERNS_MAX, "their patterns fit into one filter");

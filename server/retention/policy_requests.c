@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "server/durable/progress.h"
 #include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
 
@@ -184,17 +185,12 @@ static bool is_done_by_relaxed(const struct policy *before, const struct policy 
 // Whether the pattern's current policy can remove an event that `after` keeps.
 static bool relaxes_policy(const struct retention *retention, const struct policy *after)
 {
-    struct policy_change change = {0};
-    while (policies_next_change(retention, &change)) {
-        const struct policy *before = &change.policy;
-        if (bytes_equal(before->glob, after->glob)) {
-            return is_limit_relaxed(before->age_ms, after->age_ms) ||
-                   is_limit_relaxed(before->events, after->events) ||
-                   is_limit_relaxed(before->bytes, after->bytes) ||
-                   is_limit_relaxed(before->last, after->last) || is_done_by_relaxed(before, after);
-        }
-    }
-    return false;
+    const struct policy *before = policies_find(retention, after->glob);
+    return before && (is_limit_relaxed(before->age_ms, after->age_ms) ||
+                      is_limit_relaxed(before->events, after->events) ||
+                      is_limit_relaxed(before->bytes, after->bytes) ||
+                      is_limit_relaxed(before->last, after->last) ||
+                      is_done_by_relaxed(before, after) || before->dots != after->dots);
 }
 
 static void begin_change(struct policy_request *request)
@@ -274,7 +270,7 @@ static enum wire_error check_policy(const struct retention *retention,
     if (err) {
         return err == ERR_MEMORY ? WIRE_BUSY : WIRE_INVALID_ARGUMENT;
     }
-    bool exists = policies_have(retention, policy->glob);
+    bool exists = policies_find(retention, policy->glob) != NULL;
     if (asked->which == RETENTION_DELETE && asked->is_dry_run) {
         reason_set(why_not, 0, "only setting a policy has a dry run");
         return WIRE_INVALID_ARGUMENT;
@@ -297,6 +293,37 @@ static enum wire_error check_policy(const struct retention *retention,
                    POLICIES_MAX);
         return WIRE_INVALID_ARGUMENT;
     }
+    return 0;
+}
+
+// A policy keeps its rule when it is set again, because a repeated command must not begin to remove
+// other namespaces. "**" and patterns without wildcards lose nothing by the new rule.
+static enum wire_error choose_dots(const struct retention *retention, struct policy *policy,
+                                   struct reason *why_not)
+{
+    bool has_dots = node_has_dots(retention->service->node);
+    policy->dots = has_dots ? DOTS_MATCHED_BUT_LINKS : DOTS_SKIPPED;
+    if (!has_dots || !glob_pattern_skips_dots(policy->glob, DOTS_SKIPPED)) {
+        return 0;
+    }
+    const struct policy *before = policies_find(retention, policy->glob);
+    if (before) {
+        policy->dots = before->dots;
+        return 0;
+    }
+    if (!policies_are_known(retention) ||
+        (policy->done_by.length > 0 && !groups_are_folded(retention->groups))) {
+        reason_set(why_not, 0,
+                   "this node is reading its policies and subscriptions again, or waits for the "
+                   "repair of damaged data: try again, or at another member");
+        return WIRE_BUSY;
+    }
+    bool must_skip;
+    if (done_limit_needs_skipped_dots(retention, policy, &must_skip)) {
+        reason_set(why_not, 0, TEXT_NO_MEMORY);
+        return WIRE_BUSY;
+    }
+    policy->dots = must_skip ? DOTS_SKIPPED : policy->dots;
     return 0;
 }
 
@@ -334,7 +361,9 @@ static void begin_request(struct retention *retention, struct call *call)
     };
     list_init(&request->link);
     list_append(&retention->policy_requests, &request->link);
-    if (!asked->is_dry_run) {
+    if (asked->which == RETENTION_SET && policy_encode(&asked->policy, &call->rows)) {
+        refuse_request(request, WIRE_BUSY, TEXT_NO_MEMORY);
+    } else if (!asked->is_dry_run) {
         begin_change(request);
     } else if (enforcement_new(retention, &asked->policy, true, &request->dry_run)) {
         refuse_request(request, WIRE_BUSY, TEXT_NO_MEMORY);
@@ -361,6 +390,9 @@ void policy_requests_take(struct retention *retention, struct call *call)
     }
     if (!error) {
         error = check_policy(retention, asked, &why_not);
+    }
+    if (!error && asked->which == RETENTION_SET) {
+        error = choose_dots(retention, &call->request.retention.policy, &why_not);
     }
     if (!error) {
         error = check_room(retention, asked->is_dry_run, &why_not);

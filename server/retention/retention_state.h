@@ -278,7 +278,8 @@ bool policies_next_change(const struct retention *retention, struct policy_chang
 // Returns the id of the pattern's newest change, which may be a deletion, or the none id.
 struct event_id policies_newest_change(const struct retention *retention, struct bytes glob);
 
-bool policies_have(const struct retention *retention, struct bytes glob);
+// Returns the policy in force for this glob, or NULL.
+const struct policy *policies_find(const struct retention *retention, struct bytes glob);
 // Appends the policies in force, sorted by glob. ERR_MEMORY.
 // If the request has a glob, only the policies that match it as a namespace.
 int policies_list(const struct retention *retention, const struct request_retention *asked,

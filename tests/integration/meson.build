@@ -261,6 +261,7 @@ integration_tests = {
     'released_changes': 120,
     'released_cluster': 500,
     'released_copies': 120,
+    'released_dots_policies': 300,
     'released_dots_reads': 240,
     'released_formats': 240,
     'released_index': 240,

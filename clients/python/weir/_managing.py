@@ -55,6 +55,8 @@ class Policy(TypedDict):
     keep_ms: NotRequired[int | None]
     keep_after_done_ms: NotRequired[int]
     obstacle: NotRequired[str]
+    skips_leading_dots: NotRequired[bool]
+    reaches_links: NotRequired[bool]
 
 
 class PolicyPreview(TypedDict):
@@ -129,6 +131,7 @@ class Subscription(TypedDict):
     acknowledged: int | None
     parked: int | None
     at_open_limit: bool
+    skips_leading_dots: NotRequired[bool]
     attached: NotRequired[list[dict[str, Any]]]
     gone: NotRequired[dict[str, Any] | None]
     skipped: NotRequired[dict[str, Any]]

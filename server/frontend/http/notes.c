@@ -7,11 +7,7 @@
 
 unsigned http_notes_of_name(struct bytes name)
 {
-    if (name.length == 0) {
-        return 0;
-    }
-    bool has_dot = name.data[0] == '.' || memmem(name.data, name.length, "/.", 2);
-    return (name.data[0] == '/' ? 0u : NOTE_NO_SLASH) | (has_dot ? NOTE_DOT : 0u);
+    return name.length == 0 || name.data[0] == '/' ? 0u : NOTE_NO_SLASH;
 }
 
 unsigned http_notes_of_events(struct bytes events)
@@ -32,8 +28,6 @@ void http_notes_write(unsigned notes, uint32_t remarks, struct json_writer *to)
         const char *text;
     } texts[] = {
         {NOTE_NO_SLASH, "the namespace does not begin with /: is that meant?"},
-        {NOTE_DOT, "wildcards skip a name part that begins with a dot: read this namespace by its "
-                   "name, or without a pattern"},
         {NOTE_ORPHAN, "not ordered after its parent, which did not arrive here in time"},
         {NOTE_MIXED,
          "plain events were stored in a numbered namespace: they get no numbers, so aggregates and "

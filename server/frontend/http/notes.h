@@ -13,12 +13,11 @@ enum note {
     NOTE_LINES = 1 << 4,
     NOTE_ARRAY = 1 << 5,
     NOTE_CLOUD = 1 << 6,
-    NOTE_DOT = 1 << 7,
-    NOTE_MIXED = 1 << 8,
-    NOTE_TIMER = 1 << 9,
+    NOTE_MIXED = 1 << 7,
+    NOTE_TIMER = 1 << 8,
 };
 
-// Returns NOTE_NO_SLASH and NOTE_DOT as they apply to a namespace, which may be empty.
+// Returns NOTE_NO_SLASH if it applies to a namespace, which may be empty.
 unsigned http_notes_of_name(struct bytes name);
 
 // The same for the namespaces of encoded events, up to the first malformed one.

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/parameter.h"
 #include "server/frontend/http/routes.h"
@@ -118,6 +119,11 @@ void http_policy_take(struct http *http, struct session_item *item)
                           done->count.is_at_least ? "true" : "false");
     } else {
         json_write_format(&to, "{\"everywhere\":%s", done->has_unreached ? "false" : "true");
+    }
+    struct policy policy;
+    struct bytes row = done->rows;
+    if (row.length > 0 && policy_next(&row, &policy) == 0) {
+        policy_json_write_dots(&to, &policy);
     }
     http_write_remark(&to, done->text);
     json_write(&to, "}\n");

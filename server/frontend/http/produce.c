@@ -20,15 +20,6 @@
 
 // --- The request -------------------------------------------------------------------------------
 
-static unsigned notes_of_names(const struct produce_options *options, const struct http_body *body)
-{
-    unsigned notes = http_notes_of_name(buffer_bytes(&options->name));
-    if (options->format != BODY_EVENT_LINES) {
-        return notes;
-    }
-    return (notes & NOTE_NO_SLASH) | (http_notes_of_events(buffer_bytes(&body->events)) & NOTE_DOT);
-}
-
 static unsigned notes_of(const struct produce_options *options, const struct http_body *body)
 {
     bool has_count = options->has_split || options->format != BODY_EVENT;
@@ -37,7 +28,8 @@ static unsigned notes_of(const struct produce_options *options, const struct htt
            (produce_options_set_timers(options) ? NOTE_TIMER : 0u) |
            (body->resembles == BODY_LINES ? NOTE_LINES : 0u) |
            (body->resembles == BODY_ARRAY ? NOTE_ARRAY : 0u) |
-           (body->resembles == BODY_CLOUD_EVENTS ? NOTE_CLOUD : 0u) | notes_of_names(options, body);
+           (body->resembles == BODY_CLOUD_EVENTS ? NOTE_CLOUD : 0u) |
+           http_notes_of_name(buffer_bytes(&options->name));
 }
 
 static struct request request_of(const struct http *http, const struct produce_options *options,

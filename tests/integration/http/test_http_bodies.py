@@ -102,18 +102,6 @@ def an_empty_batch_succeeds_unless_it_has_a_condition(folder):
 
 
 @test
-def a_name_that_wildcards_skip_gets_a_remark(folder):
-    server = Server(folder)
-    lines = '{"namespace":"/a","data":""}\n{"namespace":"/a/.b/c","data":""}'
-    for answer in (
-        post(server, "/events/files/.env", "x"),
-        post(server, "/events", lines, {"Content-Type": "application/x-ndjson"}),
-    ):
-        expect("begins with a dot" in answer.json().get("remark", ""), "no remark", answer)
-    expect_equal(post(server, "/events/files/a.env", "x").json().get("remark"), None)
-
-
-@test
 def a_batch_that_is_stored_whole_gets_a_remark(folder):
     server = Server(folder)
     for body, headers, advice in (

@@ -170,7 +170,6 @@ def the_remarks_of_a_produce_are_made_too(folder):
         ("command", lambda parts: transact(server, parts).stderr),
     ):
         expect_words(say([orphan]), "not ordered after its parent")
-        expect_words(say([plain("/a", "x"), append(f"/{way}/.env", 0, "x")]), "wildcards", "dot")
         expect(say([plain("/a", "x"), plain(way, "x")]), f"{way} is silent about the missing /")
 
 

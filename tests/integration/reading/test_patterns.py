@@ -85,17 +85,5 @@ def a_read_without_a_pattern_is_told_of_a_removed_dot_name(folder):
     server.weir("consume", "--from", cursor, "--on-gone", "fail", env=env, status=12)
 
 
-@test
-def the_rule_of_leading_dots_is_explained(folder):
-    server = Server(folder)
-    first, second = (server.weir("produce", "-n", "/files/.env", "-d", "x") for _ in range(2))
-    expect("'/files/**' skip '/files/.env'" in first.stderr, "no remark", first)
-    for result in (second, server.weir("produce", "-n", "/files/a.txt", "-d", "x")):
-        expect("skip" not in result.stderr, "a needless remark", result)
-    for command in ("help", "help retention", "retention set /files/** --age 1d --dry-run"):
-        text = " ".join(server.weir(*command.split()).stdout.split())
-        expect("with a dot" in text, f"weir {command} does not explain the rule", text)
-
-
 if __name__ == "__main__":
     main()

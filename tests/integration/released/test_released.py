@@ -103,6 +103,9 @@ def check_session(folder, weir, program, founder=None):
     if weir == CLI:  # the changelog's upgrade step
         for step in recorded:
             step["run"] = step["run"].replace("weir serve -n", "weir serve --expire never -n")
+    if program == SERVER and not founder:  # a new cluster's policies match leading dots
+        for step in recorded:
+            step["stdout"] = [s.replace('_dots":true', '_dots":false') for s in step["stdout"]]
     if program == SERVER:
         expect_conflict_for_cancelled_key(recorded, weir)
     server = Server(folder, start=False)

@@ -16,8 +16,8 @@ import subprocess
 
 from harness.cluster import Cluster
 from harness.released import extract
-from harness.weir_test import SERVER, SLOWNESS, Server, expect_equal, main, run_weir, test
-from harness.weir_test import wait_until
+from harness.weir_test import SERVER, SLOWNESS, Server, expect, expect_equal, main, run_weir
+from harness.weir_test import test, wait_until
 
 VERSION = "3ccab51"
 VERSIONS = {"/accounts/1": 501, "/accounts/2": 2, "/gone/1": 2}
@@ -60,6 +60,7 @@ def check_contents(node, old):
         wanted = [event for event in expected if event["namespace"] == name]
         expect_equal(node.events("-n", name), wanted, f"events of {name}")
     policies = node.weir("retention", "list", "--output", "json").json_lines()
+    expect(all(policy.pop("skips_leading_dots") for policy in policies), "the rule has changed")
     expect_equal(policies, printed(old, "policies.json"), "policies")
     content = node.weir("blob", "get", blob, binary=True).stdout
     expect_equal(hashlib.sha256(content).hexdigest(), read(old, "blob.sha256").split()[0], "blob")

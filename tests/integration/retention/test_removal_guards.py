@@ -315,12 +315,12 @@ def a_policy_names_the_positions_of_links(folder):
     server = Server(folder)
     server.produce("/.links/shop", "a position")
     options = ("--age", "1d", "--dry-run")
-    for pattern in ("**", "/.links/*", "/.links/shop"):
+    for pattern in ("/.links/*", "/.links/shop"):
         answer = as_json(server, "retention", "set", pattern, *options)
         expect_equal(answer["links"], {"count": 1, "at_least": False}, pattern)
-    text = server.weir("retention", "set", "**", *options).stdout
+    text = server.weir("retention", "set", "/.links/*", *options).stdout
     expect("links (1 stored now)" in text and "/.links" in text, "no warning", text)
-    for pattern in ("/**", "/*/*", "/sales/**"):
+    for pattern in ("**", "/**", "/*/*", "/sales/**"):
         expect_equal(as_json(server, "retention", "set", pattern, *options)["links"], None, pattern)
 
 

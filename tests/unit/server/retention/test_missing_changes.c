@@ -69,6 +69,23 @@ static void lose_newest_event(const char *space)
     restart_node(1);
 }
 
+// For all that the node knows, the damaged chunk has a policy of /c/** that skips leading dots.
+START_TEST(a_node_that_may_lack_a_policy_does_not_choose_its_rule_for_dots)
+{
+    const struct policy limits = {.events = 2};
+    keeper_cluster_open(1);
+    set_policy(0, "/a/**", limits);
+    const struct event_id id = remains_of(0, RETENTION_NAMESPACE).newest;
+    produce_to(0, "/b", 1, 100);
+    cluster_lose_chunk(&cluster, 0, id);
+    restart_node(0);
+    ck_assert_uint_eq(ask_retention(0, RETENTION_SET, "/c/**", limits, false).error, WIRE_BUSY);
+    set_policy(0, "/a/**", limits); // the node remembers this one
+    set_policy(0, "/b", limits);    // the rule makes no difference to it
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_lost_deletion_of_a_policy_holds_on_all_members)
 {
     keeper_cluster_open(2);
@@ -400,6 +417,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("missing changes");
+    suite_add(suite, a_node_that_may_lack_a_policy_does_not_choose_its_rule_for_dots);
     suite_add(suite, a_lost_deletion_of_a_policy_holds_on_all_members);
     suite_add(suite, a_change_that_is_lost_without_a_copy_pauses_older_policies);
     suite_add(suite, a_lost_removal_of_a_token_holds_on_all_members);
