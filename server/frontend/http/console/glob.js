@@ -36,20 +36,25 @@ function translateToken(token) {
 }
 
 /**
- * Translates a pattern that the node has accepted.
+ * Translates the pattern of a policy that the node has accepted.
  * @param {string} pattern
+ * @param {DotRule} rule
  */
-export function compileGlob(pattern) {
+export function compileGlob(pattern, rule) {
+  const sparesLinks = !rule.reaches_links && !pattern.startsWith("/.links");
+  const spared = (pattern.startsWith("/$") ? "" : "(?!/\\$)") +
+    (sparesLinks ? "(?!/\\.links/)" : "");
   if (pattern === "**" || pattern === "/**/*") {
-    return /^(?!\/\$)/u;
+    return new RegExp(`^${spared}`, "u");
   }
+  const noDot = rule.skips_leading_dots ? "(?!\\.)" : "";
   const parts = pattern.split("/").map((part, index, all) => {
     const isLast = index === all.length - 1;
     if (part === "**") {
-      return `(?:(?!\\.)[^/]*/)*${isLast ? "(?!\\.)[^/]*" : ""}`;
+      return `(?:${noDot}[^/]*/)*${isLast ? `${noDot}[^/]*` : ""}`;
     }
     const source = part.replace(/\\.|\[!?\]?(?:\\.|[^\]\\])*\]|./gu, translateToken);
-    return `${/^[*?[]/.test(part) ? "(?!\\.)" : ""}${source}${isLast ? "" : "/"}`;
+    return `${/^[*?[]/.test(part) ? noDot : ""}${source}${isLast ? "" : "/"}`;
   });
-  return new RegExp(`^${pattern.startsWith("/$") ? "" : "(?!/\\$)"}${parts.join("")}$`, "u");
+  return new RegExp(`^${spared}${parts.join("")}$`, "u");
 }

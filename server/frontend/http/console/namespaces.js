@@ -30,7 +30,7 @@ class NamespacesView {
   folders = new Map();
   /** @type {Resource<CompiledPolicy[]>} */
   policies = new Resource(async (signal) => (await getLines("retention", signal)).map(
-    (policy) => ({ ...policy, glob: compileGlob(policy.pattern) })));
+    (policy) => ({ ...policy, glob: compileGlob(policy.pattern, policy) })));
 
   /** @param {URLSearchParams} parameters */
   navigate(parameters) {

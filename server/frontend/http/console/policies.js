@@ -26,6 +26,7 @@ export function describeLimits(policy) {
     policy.done_by && `until done by ${policy.done_by.join(" and ")}`,
     policy.keep_after_done_ms && `then ${duration(policy.keep_after_done_ms)} more`,
     policy.keep_ms && `and ${duration(policy.keep_ms)} old`,
+    policy.skips_leading_dots && "skips leading dots",
     policy.obstacle && `but ${policy.obstacle}`,
   ].filter(Boolean).join(", ");
 }
@@ -53,16 +54,17 @@ function mayOverlap(a, b) {
 /**
  * Warns of the policies, folders and subscriptions that a policy may take events from.
  * @param {string} pattern
+ * @param {DotRule} rule
  * @param {string[]} doneBy
  * @param {AbortSignal} signal
  */
-async function findSideEffects(pattern, doneBy, signal) {
+async function findSideEffects(pattern, rule, doneBy, signal) {
   /** @type {Policy[]} */
   const policies = await getLines("retention", signal);
   /** @type {Subscription[]} */
   const subscriptions = doneBy.length > 0 ? await getLines("subscriptions", signal) : [];
   const replaced = policies.find((other) => other.pattern === pattern);
-  const glob = compileGlob(pattern);
+  const glob = compileGlob(pattern, rule);
   const warnings = [
     ...policies.filter((other) => other !== replaced && mayOverlap(pattern, other.pattern)).map(
       (other) => `Where ${other.pattern} matches too (${describeLimits(other)}), the policy ` +
@@ -113,7 +115,7 @@ function askToSet(policy, done) {
           : "It removes no event now.",
         "Events beyond a limit are removed from all nodes, for good.",
         Boolean(due.text) && h("span.warn.tinted", {}, sentence(due.text)),
-        ...await findSideEffects(pattern, doneBy, signal),
+        ...await findSideEffects(pattern, due, doneBy, signal),
       ],
       apply: () => changeEverywhere(path, { method: "PUT" }).finally(done),
     };

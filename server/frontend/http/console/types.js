@@ -99,8 +99,15 @@
  */
 
 /**
+ * The keys that only a policy from before format 5 has.
+ * @typedef {Pick<Policy, "skips_leading_dots" | "reaches_links">} DotRule
+ */
+
+/**
  * @typedef {object} Policy
  * @property {string} pattern
+ * @property {boolean} [skips_leading_dots]
+ * @property {boolean} [reaches_links]
  * @property {number | null} age_ms
  * @property {number | null} events
  * @property {number | null} bytes
