@@ -8,6 +8,8 @@
 #include "tests/simulation/checks/names.h"
 #include "tests/simulation/harness/machine.h"
 
+#define DECIDED_NS ((int64_t)200000000) // a node queues a policy within this time of its choice
+
 static bool has_format(const struct machine *machine)
 {
     return identity_format(&machine->identity) >= FORMAT_DOTS;
@@ -28,7 +30,7 @@ void dots_observe_turn(struct machine *machine)
 
 void dots_check_read(const struct machine *machine, int64_t asked_ns, enum dot_rule dots)
 {
-    if (dots == DOTS_MATCHED && machine->dots.matched_ns < asked_ns) {
+    if ((dots == DOTS_SKIPPED ? machine->dots.skipped_ns : machine->dots.matched_ns) < asked_ns) {
         world_violation(machine->world, "dots", "a new read at m%u %s leading dots in format %u",
                         machine->index, dots == DOTS_SKIPPED ? "skips" : "matches",
                         identity_format(&machine->identity));
@@ -62,6 +64,25 @@ void dots_check_definition(const struct ledger *ledger, const struct machine *wr
 
 // --- Policies ------------------------------------------------------------------------------------
 
+static bool names_old_subscription(const struct world *world, const struct known_policy *known)
+{
+    for (unsigned i = 0; i < world->ledgers_count; i++) {
+        if ((known->done_by >> i & 1) && world->ledgers[i]->wanted.dots == DOTS_SKIPPED) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Whether the writer may give this rule to a pattern that has no policy.
+static bool may_choose(const struct machine *writer, const struct known_policy *known)
+{
+    int64_t before_ns = writer->sweeping.queued_ns - DECIDED_NS;
+    return known->policy.dots != DOTS_SKIPPED || !has_format(writer) ||
+           writer->dots.skipped_ns >= before_ns || writer->frozen_until.ns >= before_ns ||
+           names_old_subscription(writer->world, known);
+}
+
 // A policy keeps its names until it is deleted. Only `**` may choose again, which spares /.links.
 static bool has_allowed_rule(const struct machine *writer, const struct known_policy *known,
                              bool is_stored_again)
@@ -85,7 +106,7 @@ static bool has_allowed_rule(const struct machine *writer, const struct known_po
         }
     }
     bool is_everything = known->pattern == hash64(bytes_of_text("**"));
-    return may_be_first || may_follow_deletion || is_everything;
+    return (may_be_first || may_follow_deletion || is_everything) && may_choose(writer, known);
 }
 
 void dots_check_policy(const struct machine *writer, const struct known_policy *known,

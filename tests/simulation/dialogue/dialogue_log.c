@@ -16,7 +16,8 @@ enum {
     BATCH_MAX = 4,
     ROUNDS_MAX = 5, // of writes under one policy
     RECORDS_MAX = BATCH_MAX * DIALOGUE_STEPS * (ROUNDS_MAX + 1),
-    SPACES = 8,
+    SPACES = 9,
+    LINKS = 1 << 8, // the bit of the name below /.links
     NUMBERED_FIRST = 3,
     NUMBERED_COUNT = 2,
     KEEPER_MS = 2500, // a limit holds so long after it was exceeded
@@ -24,15 +25,16 @@ enum {
     CURSOR_LENGTH = 600,
 };
 
-// A name is not a pattern.
-static const char *const NAMES[SPACES] = {"/m/a", "/m/ab", "/n/c", "/m/x",
-                                          "/n/y", "/m/d",  "/n/*", "/m"};
+// Wildcards match a leading dot, except below /.links. A name is not a pattern.
+static const char *const NAMES[SPACES] = {"/m/a",  "/m/ab", "/n/c", "/m/x",     "/n/y",
+                                          "/m/.d", "/n/*",  "/m",   "/.links/l"};
 
 static const struct selection {
     const char *glob;
-    unsigned names; // a bit for each
-} SELECTIONS[] = {{"/m/a", 1},  {"/m/ab", 2}, {"/n/c", 4},   {"/m/x", 8},
-                  {"/n/y", 16}, {"/m/*", 43}, {"/n/**", 84}, {"**", 255}};
+    unsigned names; // a bit for each that a read gets
+} SELECTIONS[] = {{"/m/a", 1},      {"/m/ab", 2},         {"/n/c", 4},        {"/m/x", 8},
+                  {"/n/y", 16},     {"/m/*", 43},         {"/n/**", 84},      {"/**", 255},
+                  {"/.*/*", LINKS}, {"/.links/*", LINKS}, {"**", 255 | LINKS}};
 
 // An event. Its data is its index.
 struct record {
@@ -490,13 +492,31 @@ static bool looks_like_pattern(const struct log *log, unsigned name)
     return strchr(NAMES[name], '*') != NULL;
 }
 
+// Completes and sends the request, which must count the events of the wish.
+static void send_removal(struct log *log, const struct wish *wish)
+{
+    struct dialogue *dialogue = log->dialogue;
+    bool is_dry_run = dialogue_chance(dialogue, 40);
+    unsigned count = 0;
+    for (unsigned i = wish->first; i < wish->end; i++) {
+        if (is_wanted(log, wish, i)) {
+            log->records[i].is_removed = !is_dry_run;
+            count++;
+        }
+    }
+    text_add(&dialogue->request, "%s", is_dry_run ? "&dry-run" : "");
+    dialogue_call(dialogue, 200);
+    dialogue_require(dialogue, member_number(dialogue->answer, "events") == count,
+                     "is %s, and does not count %u events", dialogue->body.data, count);
+    dialogue_spread(dialogue);
+}
+
 static void remove_records(struct log *log)
 {
     struct dialogue *dialogue = log->dialogue;
     unsigned index = choose_record(log);
     const struct record *chosen = &log->records[index];
     unsigned kind = dialogue_below(dialogue, 8);
-    bool is_dry_run = dialogue_chance(dialogue, 40);
     struct wish wish = {.names = 1U << chosen->name, .end = log->count};
     if (kind < 3) {
         dialogue_begin(dialogue, "DELETE /event/%s?timeout=5s", chosen->id);
@@ -520,18 +540,16 @@ static void remove_records(struct log *log)
     if (kind < 3 ? chosen->is_removed : looks_like_pattern(log, chosen->name)) {
         return;
     }
-    unsigned count = 0;
-    for (unsigned i = wish.first; i < wish.end; i++) {
-        if (is_wanted(log, &wish, i)) {
-            log->records[i].is_removed = !is_dry_run;
-            count++;
-        }
-    }
-    text_add(&dialogue->request, "%s", is_dry_run ? "&dry-run" : "");
-    dialogue_call(dialogue, 200);
-    dialogue_require(dialogue, member_number(dialogue->answer, "events") == count,
-                     "is %s, and does not count %u events", dialogue->body.data, count);
-    dialogue_spread(dialogue);
+    send_removal(log, &wish);
+}
+
+static void remove_tree(struct log *log)
+{
+    static const struct selection TREES[] = {{"/m", 171}, {"/m/a", 1}, {"/n", 84}};
+    struct dialogue *dialogue = log->dialogue;
+    const struct selection *tree = &TREES[dialogue_below(dialogue, sizeof TREES / sizeof *TREES)];
+    dialogue_begin(dialogue, "DELETE /events%s?timeout=5s&tree", tree->glob);
+    send_removal(log, &(struct wish){.names = tree->names, .end = log->count});
 }
 
 static void on_reply(struct plain_client *client, const struct reply *reply)
@@ -618,6 +636,8 @@ static void apply_policy(struct log *log)
     struct dialogue *dialogue = log->dialogue;
     const struct selection *selection = choose_selection(log);
     struct policy policy = {.glob = bytes_of_text(selection->glob)};
+    bool names_links = strcmp(selection->glob, "/.links/*") == 0;
+    unsigned names = names_links ? LINKS : selection->names & ~(unsigned)LINKS;
     unsigned kind = dialogue_below(dialogue, 4);
     for (const struct record *record = log->records; record < log->records + log->count; record++) {
         uint64_t due_ms = record->time_ms + record->ttl_ms;
@@ -630,7 +650,7 @@ static void apply_policy(struct log *log)
     if (kind == 0) {
         policy.last = 1 + dialogue_below(dialogue, 5);
     } else if (kind < 3) {
-        policy.events = 1 + dialogue_below(dialogue, count_from(log, selection->names, 0) + 1);
+        policy.events = 1 + dialogue_below(dialogue, count_from(log, names, 0) + 1);
     } else {
         policy.age_ms = set_ms + KEEPER_MS - log->records[choose_record(log)].time_ms;
     }
@@ -638,14 +658,14 @@ static void apply_policy(struct log *log)
     log->has_policy = true;
     bool stays = policy.events >= BATCH_MAX || policy.last >= BATCH_MAX;
     for (unsigned i = 0; stays && i < ROUNDS_MAX && dialogue_goes_on(dialogue); i++) {
-        take_survivors(log, &policy, selection->names, set_ms);
+        take_survivors(log, &policy, names, set_ms);
         remove_records(log);
         produce(log);
         world_pass(dialogue->world, KEEPER_MS);
     }
     log->has_policy = false;
     dialogue_set_policy(log->dialogue, &(struct policy){.glob = policy.glob}, MARGIN_MS);
-    take_survivors(log, &policy, selection->names, set_ms);
+    take_survivors(log, &policy, names, set_ms);
 }
 
 // --- The dialogue ------------------------------------------------------------------------------
@@ -663,8 +683,10 @@ static void take_step(struct log *log)
         read_by_number(log);
     } else if (kind < 168) {
         read_one(log);
-    } else if (kind < 194) {
+    } else if (kind < 190) {
         remove_records(log);
+    } else if (kind < 194) {
+        remove_tree(log);
     } else if (kind < 199) {
         apply_policy(log);
     } else {
