@@ -21,6 +21,8 @@ static const char *const GLOBS[] = {"/metrics/**", "/orders/*/[12]", "/users/?",
                                     "**",          "/log",           "/.links/*"};
 enum { GLOBS_COUNT = sizeof GLOBS / sizeof *GLOBS };
 
+static const char *const DOT_GLOBS[] = {"/orders/**", "/users/*", "/orders/*/[12]", "**"};
+
 // Also a root that is a namespace, and one that ends inside a component.
 static const char *const TREES[] = {"/orders",  "/orders/eu", "/orders/.us", "/users",
                                     "/metrics", "/a/b",       "/log",        "/orders/e"};
@@ -138,8 +140,12 @@ static struct request choose_retention(struct remover *remover)
     struct request request = {.kind = REQUEST_RETENTION};
     struct policy *policy = &request.retention.policy;
     uint64_t kind = below(remover, 8);
-    // A pattern that is deleted and set again may change its rule for dots.
-    if (!remover->glob || below(remover, 2)) {
+    // A pattern that is deleted and set again may change its rule for dots. Most of all an upgrade
+    // does that, so such a run stays with one pattern to which the rule matters.
+    const struct options *options = &remover->client.world->options;
+    if (options->upgrades) {
+        remover->glob = DOT_GLOBS[options->seed % (sizeof DOT_GLOBS / sizeof *DOT_GLOBS)];
+    } else if (!remover->glob || below(remover, 2)) {
         remover->glob = GLOBS[below(remover, GLOBS_COUNT)];
     }
     policy->glob = bytes_of_text(remover->glob);
@@ -199,8 +205,9 @@ static struct request choose_request(struct remover *remover, const struct machi
     if (world->options.policies && world->ledgers_count > 0 && below(remover, 4) == 0) {
         return choose_done_by(remover);
     }
-    return world->options.policies && below(remover, 4) == 0 ? choose_retention(remover)
-                                                             : choose_remove(remover, machine);
+    return world->options.policies && below(remover, 4) < (world->options.upgrades ? 3U : 1U)
+               ? choose_retention(remover)
+               : choose_remove(remover, machine);
 }
 
 void remover_send(struct remover *remover, unsigned machine, const struct request *request)
