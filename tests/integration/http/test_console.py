@@ -512,10 +512,16 @@ def the_form_stores_an_event_once_if_its_answer_is_lost(folder):
         produce_and_see("resent", LOST_ANSWER)
         expect_equal([each.status for each in line.attempts[:2]], [201, 421], "statuses")
         expect(not line.attempts[1].is_repeat, "Chromium has not sent the request again")
+        line.node_for = lambda request: cluster[
+            2 if request.is_produce and all(each.status != 201 for each in line.attempts) else 1
+        ]
+        produce_and_see("moved", LOST_ANSWER)  # the copy of the repeat meets the first node
+        expect_equal(line.attempts[-1].tag, line.attempts[-2].tag, "the tag of Chromium's copy")
         produce("fourth", BAD_GATEWAY, refusal(520, "unsettled"))
         browser.wait_for(".form-error", "look before you try again")
         stored = [event["data"] for event in cluster[2].events("-n", "/a")]
-        expect_equal(stored, ["first", "second", "third", "healthy", "resent", "fourth"], "events")
+        wanted = ["first", "second", "third", "healthy", "resent", "moved", "fourth"]
+        expect_equal(stored, wanted, "events")
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
 

@@ -243,6 +243,10 @@ def ranges_end_before_a_time(folder: str) -> None:
         expect_equal(len(data(get(server, f"until={until}"))), count, f"over HTTP until {until}")
     cursor = get(server, f"until={times[4]}")[-1]["cursor"]
     expect_equal(data(get(server, f"from={cursor}")), ["4", "5"], "the events after the end")
+    start, end = (get(server, f"until={times[i]}")[-1]["cursor"] for i in (1, 3))
+    for until, wanted in (times[2], ["1"]), (times[5], ["1", "2"]):
+        resumed = get(server, f"until={until}&lastEventId={start}.{end}")
+        expect_equal(data(resumed), wanted, "a resumed read, which has an end cursor too")
 
 
 @test
