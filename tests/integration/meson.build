@@ -146,6 +146,7 @@ integration_tests = {
     'rolling_restart': 120,
   },
   'followers': {
+    'follower_dots': 120,
     'follower_reports': 300,
     'follower_states': 300,
     'follower_views': 120,
@@ -263,6 +264,7 @@ integration_tests = {
     'released_copies': 120,
     'released_dots_policies': 300,
     'released_dots_reads': 240,
+    'released_dots_followers': 240,
     'released_formats': 240,
     'released_index': 240,
     'released_library': 240,
