@@ -1,6 +1,8 @@
 // Removals with the same pattern but different rules for dots are swept and kept apart.
 
 #include "proto/model/removal/removal.h"
+#include "storage/indexer/indexer_state.h"
+#include "storage/store_state.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/storage/log_fixture.h"
 
@@ -45,16 +47,20 @@ static uint64_t sweep(void)
 // second one arrives.
 START_TEST(neither_rule_stands_in_for_the_other)
 {
-    enum { OTHER_EVENTS = 200 }; // so that the sweep uses the index
+    enum { OTHER_EVENTS = 3000 }; // so that the sweep uses the index, and skips chunks
     bool is_old_first = _i & 1;
     fixture_init(&fixture, 1);
     fixture_open(&fixture);
-    produce("/.users/al");
-    produce("/.users/.bob"); // only the new rule takes it
-    produce("/.links/x");    // only the old rule takes it
+    // Both rules take the first name, only the new one the second, and only the old one the third.
+    static const char *const names[] = {"/.users/al", "/.users/.bob", "/.links/x"};
     for (unsigned i = 0; i < OTHER_EVENTS; i++) {
+        if (i % 1000 == 0) {
+            produce(names[i / 1000]);
+        }
         produce("/other");
     }
+    fixture_index(&fixture);
+    fixture.store->indexer->is_flush_due = true; // the sweep scans what is not flushed
     fixture_index(&fixture);
     remove_held("/.*/**", is_old_first ? DOTS_SKIPPED : DOTS_MATCHED_BUT_LINKS);
     if (_i & 2) {
