@@ -101,8 +101,9 @@ static bool is_cause(const struct hearing *hearing, const struct known_removal *
 
 static enum verdict judge_removal(const struct hearing *hearing, const struct known_removal *known)
 {
-    bool is_meant =
-        known->is_loss ? hearing->flags & (GONE_LOST | GONE_MAYBE) : known->names & hearing->names;
+    bool is_meant = known->is_loss
+                        ? hearing->flags & (GONE_LOST | GONE_MAYBE)
+                        : (known->names & hearing->names) || known_removal_is_of_root(known);
     if (!is_meant || known->removal.is_behind_seals ||
         position_is_done(&known->finished_by, hearing->generation->id)) {
         return VERDICT_NEEDLESS;

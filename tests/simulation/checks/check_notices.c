@@ -305,7 +305,8 @@ static bool is_cause(const struct trial *trial, uint32_t removal)
     const struct stream *stream = trial->stream;
     const struct known_removal *known = &stream->world->removals.removals[removal];
     if (is_accounted(trial, removal) || known->is_loss || known->removal.is_behind_seals ||
-        !(known->names & trial->names) || !reaches_reader(stream, known)) {
+        !((known->names & trial->names) || known_removal_is_of_root(known)) ||
+        !reaches_reader(stream, known)) {
         return false;
     }
     if (!trial->is_maybe) {

@@ -8,6 +8,7 @@
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/checks/exceptions.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/clients/remover.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -380,8 +381,10 @@ static void check_frees_itself(struct world *world)
     struct request request = {.kind = REQUEST_RETENTION};
     request.retention.which = RETENTION_SET;
     request.retention.policy = (struct policy){.glob = bytes_of_text("**"), .events = 1};
+    const struct filter_entry taken = {request.retention.policy.glob,
+                                       .dots = DOTS_MATCHED_BUT_LINKS};
     if (!atomic_load(&machine->node->view.may_produce) ||
-        find_remainder(machine, (1U << NAMES_COUNT) - 1).events <
+        find_remainder(machine, names_matching(&taken)).events <
             FREED_EVENTS_MIN + LIMIT_SLACK_EVENTS) {
         return;
     }

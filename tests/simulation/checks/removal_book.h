@@ -133,6 +133,13 @@ void removal_book_check_commit(struct removal_book *book, const struct machine *
 void removal_book_begin_life(struct removal_book *book, const struct machine *machine,
                              bool has_cut);
 
+// Whether it erases the root of a tree. The history has no such name, but a reader may want it, and
+// so may be told that its events may be gone.
+static inline bool known_removal_is_of_root(const struct known_removal *known)
+{
+    return known->removal.is_erasure && known->names == 0 && known->targets == 0;
+}
+
 bool known_removal_takes(const struct known_removal *known, uint16_t actor,
                          const struct history_event *event);
 
