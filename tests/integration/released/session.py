@@ -37,6 +37,8 @@ KNOWN = [
     (re.compile(r"127\.0\.0\.1:\d+"), "ADDRESS"),
 ]
 HEARTBEAT = '{"mark":"heartbeat",'  # a read that takes several steps may send one at any time
+# Exports have gained these lines (docs/details.md, "Files of an archive").
+ADDED_MARKS = ('{"mark":"erasures",', '{"mark":"pattern","pattern":"(** matches leading dots')
 VARYING = re.compile(
     r"_ms$|_us$|_bytes$|_seconds$|^(version|format|connections|subscriptions|index_behind|"
     r"frontier|promised|held|claimed|checked|checksum|total|detail|remark|run)$"
@@ -165,6 +167,8 @@ def compare_step(recorded, now):
     old, new = recorded["stdout"], now["stdout"]
     if not any(HEARTBEAT in line for line in old):
         new = [line for line in new if HEARTBEAT not in line]
+    if not any(line.startswith(ADDED_MARKS) for line in old):
+        new = [line for line in new if not line.startswith(ADDED_MARKS)]
     how = recorded.get("text", "same")
     if how == "any":
         if old and not new:
