@@ -2,8 +2,8 @@
 // index.d.ts describes them.
 
 import {
-  SETTINGS, checkOptions, checkText, duration, settingParameters, startOf, subscriptionTarget,
-  warnOfMissingZone, withParameters,
+  SETTINGS, checkOptions, checkText, checkZone, duration, settingParameters, startOf,
+  subscriptionTarget, withParameters,
 } from "./options.js";
 
 /** @typedef {import("../index.js").Weir} Declared */
@@ -44,7 +44,7 @@ function tokenTarget(name) {
  * @param {import("../index.js").Expiry | undefined} expires
  */
 function expiryText(nodes, expires) {
-  warnOfMissingZone(nodes, expires);
+  checkZone(expires);
   if (typeof expires === "number" && expires >= UNIX_TIME_MS_MIN) {
     nodes.warnOnce("expires looks like a Unix time, but a number is read as milliseconds from now",
       "pass a Date for a time");
@@ -138,7 +138,7 @@ export class Managing {
   async resetSubscription(name, options) {
     checkOptions(options, "start fromId since fromNumber signal");
     const { since, fromNumber, signal } = options;
-    warnOfMissingZone(this.#nodes, since);
+    checkZone(since);
     const place = { from: startOf(options), since, "from-number": fromNumber };
     const target = withParameters(`${subscriptionTarget(name)}/reset`, place);
     return this.#change("POST", target, { signal }, "check the subscription's cursor");
@@ -189,7 +189,7 @@ export class Managing {
     if ("before" in options && !(before instanceof Date)) {
       checkText(before, "before"); // a missing value must not erase the later events too
     }
-    warnOfMissingZone(this.#nodes, before);
+    checkZone(before);
     const target = withParameters("/events", { namespace, tree, before, now });
     const call = { method: "DELETE", stores: true, remedy: "call again", signal };
     const waiting = now ? { isHeld: true, patience: ERASE_WAIT_MS } : {};

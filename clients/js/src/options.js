@@ -104,10 +104,10 @@ export function selectionParameters(nodes, { attributes = {}, anyAttributes = {}
   return { attr: attributeList(attributes), "attr-any": attributeList(anyAttributes) };
 }
 
-/** @param {import("./nodes.js").Nodes} nodes @param {unknown} time */
-export function warnOfMissingZone(nodes, time) {
-  if (typeof time === "string" && WITHOUT_ZONE.test(time)) {
-    nodes.warnOnce("a time without a zone is read as the node's local time",
+/** @param {unknown} time */
+export function checkZone(time) {
+  if (typeof time === "string" && WITHOUT_ZONE.test(time.trim())) {
+    throw new TypeError(`"${time}" needs a time zone, because the node's may not be yours: ` +
       "write it like 2030-01-31T10:00:00Z, or pass a Date");
   }
 }

@@ -7,8 +7,7 @@ import { WeirEvent } from "./event.js";
 import { Exchange } from "./exchange.js";
 import { Retries } from "./nodes.js";
 import {
-  checkOptions, duration, namespaceTarget, selectionParameters, startOf, warnOfMissingZone,
-  withParameters,
+  checkOptions, checkZone, duration, namespaceTarget, selectionParameters, startOf, withParameters,
 } from "./options.js";
 import { Search } from "./search.js";
 
@@ -82,8 +81,8 @@ export class Reader {
     if (!["fail", "continue"].includes(options.onRestore ?? "fail")) {
       throw new TypeError('onRestore is "fail" or "continue"');
     }
-    warnOfMissingZone(nodes, options.since);
-    warnOfMissingZone(nodes, options.until);
+    checkZone(options.since);
+    checkZone(options.until);
     this.#nodes = nodes;
     this.#target = target;
     this.#onPlain = onPlain;

@@ -2,8 +2,8 @@
 
 import { Conflict, NotFound, withNote } from "./errors.js";
 import {
-  SETTINGS, checkOptions, selectionParameters, settingParameters, startOf, subscriptionTarget,
-  textList, warnOfMissingZone, withParameters,
+  SETTINGS, checkOptions, checkZone, selectionParameters, settingParameters, startOf,
+  subscriptionTarget, textList, withParameters,
 } from "./options.js";
 
 /** @typedef {import("./nodes.js").Nodes} Nodes */
@@ -76,7 +76,7 @@ export async function subscribe(nodes, name, patterns, options) {
   checkOptions(options,
     `start fromId since attributes anyAttributes order groupKey ${SETTINGS} rate update signal`);
   const { since, order, rate, update, signal } = options;
-  warnOfMissingZone(nodes, since);
+  checkZone(since);
   const path = subscriptionTarget(name), given = settingParameters(options);
   const target = withParameters(path, {
     namespace: textList(patterns, "a pattern"),

@@ -251,9 +251,9 @@ def _in_utc(when: datetime) -> datetime:
 def time_text(when: datetime | str | None) -> str | None:
     if isinstance(when, datetime):
         return f"{_in_utc(when):%Y-%m-%dT%H:%M:%S.%f}"[:-3] + "Z"
-    if isinstance(when, str) and _WITHOUT_ZONE.fullmatch(when):
-        warn_of_guess(
-            "a time without a zone is read as the node's local time: "
+    if isinstance(when, str) and _WITHOUT_ZONE.fullmatch(when.strip()):
+        raise ValueError(
+            f"{when!r} needs a time zone, because the node's may not be yours: "
             "write it like 2030-01-31T10:00:00Z, or pass a datetime with a tzinfo"
         )
     return when

@@ -128,25 +128,29 @@ const checks = {
     assert.deepEqual(replies.map((reply) => reply.text), ["step", "done"]);
   },
 
-  async each_guess_about_a_time_is_logged_once() {
-    await weir.addToken("a", { read: "/a", expires: 3_600_000 });
+  async the_text_of_a_time_needs_a_zone() {
     for (const since of ["10m", "2020-01-31T10:00:00Z", "2020-01-31 10:00 UTC", new Date()]) {
-      await weir.consume("/a", { since }).toArray();
+      await weir.consume("/a", { since, until: "1042.1" }).toArray();
     }
-    assert.deepEqual(warnings, []);
     for (const call of [
-      (client) => client.consume("/a", { since: "2020-01-31 10:00" }).toArray(),
-      (client) => client.subscribe("s", "/a", { since: "2020-01-31" }),
-      (client) => client.resetSubscription("s", { since: "yesterday" }),
-      (client) => client.erase("/a", { before: "2020-01-31T10:00" }),
-      (client) => client.setTokenExpiry("a", "2100-01-31"),
-      (client) => client.setTokenExpiry("a", Date.now() + 60_000),
+      async () => weir.consume("/a", { since: "10:00" }),
+      async () => weir.consume("/a", { since: " 2020-01-31 10:00" }),
+      async () => weir.consume("/a", { until: "today" }),
+      () => weir.subscribe("s", "/a", { since: "2020-01-31" }),
+      () => weir.resetSubscription("s", { since: "yesterday" }),
+      () => weir.erase("/a", { before: "2020-01-31T10:00" }),
+      () => weir.setTokenExpiry("a", "2100-01-31"),
     ]) {
-      const client = new Weir(url, { token });
-      await call(client);
-      await call(client);
-      assert.equal(warnings.splice(0).length, 1, String(call));
+      await assert.rejects(call, { name: "TypeError", message: /10:00:00Z/ }, String(call));
     }
+  },
+
+  async a_guess_about_an_expiry_is_logged_once() {
+    await weir.addToken("a", { read: "/a", expires: 3_600_000 });
+    assert.deepEqual(warnings, []);
+    await weir.setTokenExpiry("a", Date.now() + 60_000);
+    await weir.setTokenExpiry("a", Date.now() + 60_000);
+    assert.equal(warnings.splice(0).length, 1);
   },
 
   async each_warning_of_a_node_is_logged_once() {

@@ -299,25 +299,33 @@ def a_datetime_needs_a_zone(folder: str) -> None:
 
 
 @test
-def each_guess_about_a_time_is_logged_once(folder: str) -> None:
+def the_text_of_a_time_needs_a_zone(folder: str) -> None:
+    client = weir.Weir(f"http://127.0.0.1:{Server(folder).port}")
+    client.produce("/a")
+    for since in "10m", "now", "2020-01-31T10:00:00-05:00", "2020-01-31 10:00 UTC", "@1":
+        list(client.consume("/a", since=since, until="1042.1"))
+    for call in (
+        lambda: client.consume("/a", since="10:00"),
+        lambda: client.consume("/a", since=" 2020-01-31 10:00"),
+        lambda: client.consume("/a", until="today"),
+        lambda: client.subscribe("s", "/a", since="2020-01-31"),
+        lambda: client.reset_subscription("s", since="yesterday"),
+        lambda: client.erase("/a", before="2020-01-31T10:00"),
+        lambda: client.set_token_expiry("a", "2100-01-31"),
+    ):
+        expect("10:00:00Z" in raised(ValueError, call), "no remedy")
+
+
+@test
+def a_guess_about_an_expiry_is_logged_once(folder: str) -> None:
     node = Server(folder, env={"WEIR_ADMIN_TOKEN": ADMIN})
     client = weir.Weir(f"http://127.0.0.1:{node.port}", token=ADMIN)
     logged.clear()
-    later = datetime.now(UTC) + timedelta(days=2)
-    client.produce("/a", at=later)
     client.add_token("a", read="/a", expires=3600)
-    for since in "10m", "now", "2020-01-31T10:00:00Z", "2020-01-31 10:00 UTC", "@1", later:
-        list(client.consume("/a", since=since))
     expect_equal(logged, [], "needless warnings")
-    for count, call in enumerate(
-        [
-            lambda: list(client.consume("/a", since="2020-01-31 10:00")),
-            lambda: client.set_token_expiry("a", time.time() + 60),
-        ]
-    ):
-        call()
-        call()
-        expect_equal(len(logged), count + 1, f"the warnings {logged}")
+    for _ in range(2):
+        client.set_token_expiry("a", time.time() + 60)
+    expect_equal(len(logged), 1, f"the warnings {logged}")
 
 
 @contextlib.contextmanager

@@ -36,7 +36,18 @@ defmodule Weir.Codec do
       |> DateTime.from_unix!(:millisecond)
       |> DateTime.to_iso8601()
 
-  def time(text) when is_binary(text) or is_nil(text), do: text
+  def time(nil), do: nil
+
+  # A node reads a day's name, a clock or a date in its own zone.
+  def time(text) when is_binary(text) do
+    if String.trim(text) =~ ~r/^(today|yesterday|\d+:[\d:]+|\d+-\d+-\d+([T\s]+[\d:]+)?)$/ do
+      raise ArgumentError,
+            "#{inspect(text)} needs a time zone, because the node's may not be yours: " <>
+              "write it like 2030-01-31T10:00:00Z, or pass a DateTime"
+    end
+
+    text
+  end
 
   @doc "Checks the option `:from`, and turns `:from_id` into that parameter."
   @spec start(keyword()) :: keyword()
@@ -55,14 +66,6 @@ defmodule Weir.Codec do
       true ->
         if id, do: Keyword.put(opts, :from, id), else: opts
     end
-  end
-
-  @doc "Returns a warning for `:since` and `:until` if they depend on the node's time zone."
-  @spec guesses(keyword()) :: [String.t()]
-  def guesses(opts) do
-    for {key, time} when key in [:since, :until] and is_binary(time) <- opts,
-        time =~ ~r/^(today|yesterday|\d+(:|-\d+-)[-\d:. T]+)$/ and not (time =~ ~r/:[\d.]+-/),
-        do: "#{inspect(key)} has no time zone, so the node uses its own: pass a DateTime"
   end
 
   @doc "Writes a rate as a node does, so that the two can be compared."

@@ -19,7 +19,6 @@ defmodule Weir.Queue do
   @spec create(t(), Weir.patterns(), keyword()) :: :ok | {:error, Error.t()}
   def create({config, _name} = queue, patterns, opts) do
     Enum.each(Codec.contradictions(opts[:attributes]), &Cluster.warn_once(config.name, &1))
-    Enum.each(Codec.guesses(opts), &Cluster.warn_once(config.name, &1))
     opts = opts |> Keyword.validate!([:update, :rate | @changeable ++ @fixed]) |> Codec.start()
     {update?, opts} = opts |> Enum.reject(&is_nil(elem(&1, 1))) |> Keyword.pop(:update)
     {rate, opts} = Keyword.pop(opts, :rate)

@@ -65,7 +65,6 @@ defmodule Weir.Reader do
 
   defp new(config, query, opts) do
     Enum.each(Codec.contradictions(opts[:attributes]), &Cluster.warn_once(config.name, &1))
-    Enum.each(Codec.guesses(opts), &Cluster.warn_once(config.name, &1))
     attempts = Attempts.new(config, streams?: true, timeout: opts[:follow] && :infinity)
     # Heartbeats tell a quiet node from a dead one.
     heartbeat = if opts[:follow], do: max(div(attempts.silence, 4), 100)

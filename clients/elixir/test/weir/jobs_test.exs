@@ -99,19 +99,20 @@ defmodule Weir.JobsTest do
     assert warning =~ timer
   end
 
-  test "a time without a zone warns once", %{name: name, namespace: namespace} do
-    read = fn since -> {:ok, _} = Weir.read(@client, namespace, since: since) end
+  test "a time without a zone is refused", %{name: name, namespace: namespace} do
     zones = for zone <- ["Z", "-05:00", "+01:00"], do: "2026-01-31T10:00:00" <> zone
-    clear = [DateTime.utc_now(), "10m", "now", "@1700000000", "2026-01-31 UTC" | zones]
-    assert warnings(fn -> Enum.each(clear, read) end) == []
-    create = fn -> :ok = Weir.create_subscription(@client, name, namespace, since: "today") end
-    assert [":since has no time zone" <> _] = warnings(create)
-    assert warnings(fn -> read.("today") end) == []
 
-    for since <- ["yesterday", "10:00", "2026-01-31", "2026-01-31 10:00", "2026-01-31T10:00:00"] do
-      start_supervised!({Weir, name: Fresh, urls: [System.fetch_env!("WEIR_TEST_URL")]})
-      assert [_] = warnings(Fresh, fn -> {:ok, _} = Weir.read(Fresh, namespace, since: since) end)
-      stop_supervised!(Fresh)
+    for since <- [DateTime.utc_now(), "10m", "now", "@1700000000", "2026-01-31 UTC" | zones] do
+      assert {:ok, _} = Weir.read(@client, namespace, since: since, until: "1042.1")
+    end
+
+    for time <- ["today", "10:00", "2026-01-31", " 2026-01-31 10:00", "2026-01-31T10:00:00"],
+        call <- [
+          fn -> Weir.read(@client, namespace, since: time) end,
+          fn -> Weir.read(@client, namespace, until: time) end,
+          fn -> Weir.create_subscription(@client, name, namespace, since: time) end
+        ] do
+      assert_raise ArgumentError, ~r/needs a time zone/, call
     end
   end
 
