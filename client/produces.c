@@ -339,7 +339,8 @@ struct outgoing *produces_queued(struct produces *produces)
     produces->queued = node;
     const struct doubts *doubts = &produces->doubts;
     bool waits = doubts->count > 0 && outgoing_of(node)->ticket_first > doubts->last_ticket;
-    return waits ? NULL : outgoing_of(node);
+    produces->is_run_refused &= produces->sent_count > 0;
+    return waits || produces->is_run_refused ? NULL : outgoing_of(node);
 }
 
 void produces_sent(struct produces *produces, struct outgoing *outgoing, uint64_t stream_end)
@@ -579,6 +580,8 @@ static bool take_refusal(struct produces *produces, struct outgoing *outgoing, u
     } else if (code == WIRE_UNKNOWN_OUTCOME || code == WIRE_UNSETTLED) {
         (void)begin_doubt(produces, outgoing, now);
     }
+    produces->is_run_refused |=
+        code == WIRE_NOT_MEMBER && outgoing->attempts.tag.attempt.first != 0;
     outgoing->full_count = code == WIRE_DISK_FULL ? outgoing->full_count + 1 : 0;
     if (outgoing->is_behind_failure) {
         produces_settle(produces, outgoing, outgoing->err);

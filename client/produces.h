@@ -117,6 +117,7 @@ struct produces {
     uint64_t unknown;       // events that a node was not sure of, and that are sent again
     uint64_t resumed_bytes; // core_resumed_bytes of the connections that have ended
     bool has_denied;        // a batch may be marked as is_denied
+    bool is_run_refused;    // so the node takes no tagged produce until all sent ones are answered
     uint64_t pending_events;
     uint64_t pending_bytes;
     uint32_t sent_count;                      // batches

@@ -505,6 +505,7 @@ static int send_batch(struct weir *weir, struct core *core, struct outgoing *out
         options.last_id = (struct last_id){.cluster = weir->cluster, .id = weir->produces.last_id};
     }
     if (!outgoing->conditional) {
+        weir->produces.lanes.last_attempt += weir->produces.sent_count == 0; // a new run
         attempts_begin(&outgoing->attempts, &weir->produces.lanes, weir->now);
         options.tag = &outgoing->attempts.tag;
         options.local_key = outgoing->settings.local_key;

@@ -117,6 +117,8 @@ struct session {
     struct list_node produces;      // not yet launched: see produce_queue.c
     struct list_node produces_held; // in the store, not yet on as many nodes as were asked for
     struct instant refuses_until;   // produces: see produce_is_allowed
+    uint64_t last_attempt;          // the number in the last PRODUCE's tag; 0: it had none
+    bool is_run_refused;            // see produces_note_attempt
     size_t append_bytes;            // of produces that are not answered
     struct duration held_back;      // the sum of its queries' waits for held-back events
     uint32_t waiters_count;

@@ -83,6 +83,9 @@ static bool deny_request(struct session *session, const struct request *request)
 static void submit_admitted(struct session *session, const struct request *request)
 {
     const struct request_type *type = request_type_of(request->kind);
+    if (request->kind == REQUEST_PRODUCE) {
+        produces_note_attempt(session, request->produce.tag.attempt.number);
+    }
     if (deny_request(session, request)) {
         return;
     }

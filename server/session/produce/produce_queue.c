@@ -82,12 +82,19 @@ static void produce_refuse(struct queued_produce *queued, enum wire_error code, 
     produce_discard(queued);
 }
 
+void produces_note_attempt(struct session *session, uint64_t number)
+{
+    session->is_run_refused &= number == session->last_attempt + 1;
+    session->last_attempt = session->is_unpipelined ? 0 : number;
+}
+
 // A refusal that may have passed by the time the next request is looked at. What the client had
 // sent behind it before it knew must not be stored without it, so the session goes on refusing for
 // longer than an answer is on its way.
 void produces_refuse_next(struct session *session)
 {
     struct instant now = session->service->now;
+    session->is_run_refused = session->last_attempt != 0;
     if (!session->is_unpipelined && instant_reached(session->refuses_until, now)) {
         session->refuses_until = instant_add(now, duration_ms(REFUSES_MS));
     }
@@ -109,7 +116,7 @@ static bool is_refused_for_good(const struct session *session)
     return store_refusal(session->service->node->store, NULL) == ERR_DENIED;
 }
 
-bool produce_is_allowed(struct session *session, uint64_t id)
+static bool is_session_allowed(struct session *session, uint64_t id)
 {
     const struct cluster_view *view = &session->service->node->view;
     // Pairs with cluster_set_why_not: a node that has just joined has set its format before.
@@ -128,13 +135,25 @@ bool produce_is_allowed(struct session *session, uint64_t id)
     return true;
 }
 
+bool produce_is_allowed(struct session *session, uint64_t id)
+{
+    if (!is_session_allowed(session, id)) {
+        session->is_run_refused = session->last_attempt != 0;
+        return false;
+    }
+    if (session->is_run_refused) {
+        session_refuse_produce(session, id, WIRE_NOT_MEMBER, TEXT_EARLIER_REFUSED);
+    }
+    return !session->is_run_refused;
+}
+
 bool produce_is_allowed_numbered(struct session *session, uint64_t id)
 {
     if (session->has_numbered_failed) {
         session_refuse_produce(session, id, WIRE_NO_LEADER, TEXT_PIPELINE_BROKEN);
         return false;
     }
-    if (produce_is_allowed(session, id)) {
+    if (is_session_allowed(session, id)) {
         return true;
     }
     if (!is_refused_for_good(session)) {

@@ -64,6 +64,10 @@ void produce_discharge(struct queued_produce *queued);
 // Launches the queued produces that need not wait any more, in order.
 void produces_advance(struct session *session);
 
+// Attempts with consecutive numbers are a run, which the client has pipelined. After a refusal the
+// rest of the run is refused, however late it comes: the client may yet repeat the refused produce.
+void produces_note_attempt(struct session *session, uint64_t number);
+
 // A produce was refused for a reason that may pass: refuses those pipelined after it, too.
 void produces_refuse_next(struct session *session);
 

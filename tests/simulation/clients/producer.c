@@ -82,11 +82,21 @@ static void submit(struct producer *producer, const struct request *request)
     send_out(producer);
 }
 
+static bool is_any_sent(const struct producer *producer)
+{
+    bool is_sent = false;
+    for (unsigned i = 0; i < producer->outstanding_count; i++) {
+        is_sent |= producer->outstanding[i].is_sent;
+    }
+    return is_sent;
+}
+
 static void number_attempt(struct producer *producer, struct outstanding *outstanding)
 {
     struct world *world = producer->world;
     struct produce_tag *tag = &outstanding->request.tag;
-    tag->attempt.number = ++producer->last_attempt;
+    producer->last_attempt += is_any_sent(producer) ? 1 : 2; // a gap begins a new run
+    tag->attempt.number = producer->last_attempt;
     if (outstanding->is_in_doubt) {
         tag->age_ms = (uint32_t)((world->schedule.now.ns - outstanding->first_at.ns) / 1000000);
         return;
@@ -98,15 +108,6 @@ static void number_attempt(struct producer *producer, struct outstanding *outsta
         random_bytes(&world->random, tag->attempt.lane.bytes, sizeof tag->attempt.lane.bytes);
     }
     producer->has_idle_lane = false;
-}
-
-static bool is_any_sent(const struct producer *producer)
-{
-    bool is_sent = false;
-    for (unsigned i = 0; i < producer->outstanding_count; i++) {
-        is_sent |= producer->outstanding[i].is_sent;
-    }
-    return is_sent;
 }
 
 // No attempt overtakes an earlier one of its connection, so the way changes only between pipelines.

@@ -95,6 +95,29 @@ START_TEST(a_lane_serves_one_produce_at_a_time_and_one_connection)
 }
 END_TEST
 
+START_TEST(after_a_refusal_a_new_pipeline_begins_when_the_old_one_is_answered)
+{
+    struct scripted_cluster cluster;
+    open_at_a(&cluster, false);
+    struct request first = send_one(&cluster);
+    struct request second = send_one(&cluster);
+    struct request third = send_one(&cluster);
+    ck_assert_uint_eq(third.produce.tag.attempt.number, first.produce.tag.attempt.number + 2);
+    cluster_error(&cluster, first.id, WIRE_DISK_FULL);
+    cluster_error(&cluster, second.id, WIRE_NOT_MEMBER);
+    expect_result(&cluster, WEIR_ERR_FULL);
+    cluster_expect(&cluster, WEIR_NOTICE_PRODUCED);
+    cluster_produce(&cluster, "/a");
+    cluster_expect_nothing(&cluster);
+    ck_assert_uint_eq(weir_output(cluster.weir).length, 0);
+    cluster_error(&cluster, third.id, WIRE_NOT_MEMBER);
+    cluster_expect(&cluster, WEIR_NOTICE_PRODUCED);
+    struct request fourth = cluster_take(&cluster, REQUEST_PRODUCE);
+    ck_assert_uint_gt(fourth.produce.tag.attempt.number, third.produce.tag.attempt.number + 1);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(a_pipeline_is_repeated_in_order_before_new_produces)
 {
     struct scripted_cluster cluster;
@@ -325,6 +348,7 @@ int main(void)
 {
     Suite *suite = suite_create("client/weir_repeats");
     suite_add(suite, a_lane_serves_one_produce_at_a_time_and_one_connection);
+    suite_add(suite, after_a_refusal_a_new_pipeline_begins_when_the_old_one_is_answered);
     suite_add(suite, a_pipeline_is_repeated_in_order_before_new_produces);
     suite_add(suite, the_first_repeat_goes_to_the_same_node_unless_that_was_silent);
     suite_add(suite, silent_addresses_leave_time_to_ask_a_node_that_restarts);

@@ -485,6 +485,36 @@ START_TEST(full_disk_refuses_produce_and_recovers_by_itself)
 END_TEST
 
 // The second produce goes to the store before the session knows that the first was refused.
+static const struct answer_copy *produce_attempt(uint64_t number)
+{
+    struct request request = produce_request(number);
+    request.produce.tag.attempt = (struct lane_attempt){.first = number, .number = number};
+    request.produce.tag.attempt.lane.bytes[0] = (uint8_t)number;
+    client_submit(&client, &request);
+    client_run(&client);
+    return client_answer(&client, number);
+}
+
+START_TEST(a_refusal_stops_a_tagged_pipeline_however_late_its_rest_comes)
+{
+    node_fixture_begin(&fixture, 1);
+    fixture.log.config.reserve_bytes = 1000;
+    node_fixture_open(&fixture);
+    client_open(&client, &fixture);
+    disk_medium_set_free(fixture.log.log_medium, 10);
+    node_pass_ms(&fixture, 1000);
+    add("/a", "1");
+    ck_assert_uint_eq(produce_attempt(1)->code, WIRE_DISK_FULL);
+    disk_medium_set_free(fixture.log.log_medium, 1 << 30);
+    ck_assert_uint_eq(produce_attempt(3)->code, WIRE_NOT_MEMBER); // a new pipeline, but too soon
+    node_pass_ms(&fixture, 5000);
+    ck_assert_uint_eq(produce_attempt(4)->code, WIRE_NOT_MEMBER);
+    ck_assert_uint_eq(produce_attempt(6)->kind, REPLY_PRODUCED);
+    ck_assert_uint_eq(produce_attempt(7)->kind, REPLY_PRODUCED);
+    end();
+}
+END_TEST
+
 START_TEST(space_that_returns_lets_no_produce_overtake_a_refused_one)
 {
     node_fixture_begin(&fixture, 1);
@@ -561,6 +591,7 @@ int main(void)
     suite_add(suite, what_was_sent_behind_a_refused_produce_is_refused_too);
     suite_add(suite, full_disk_refuses_produce_and_recovers_by_itself);
     suite_add(suite, space_that_returns_lets_no_produce_overtake_a_refused_one);
+    suite_add(suite, a_refusal_stops_a_tagged_pipeline_however_late_its_rest_comes);
     suite_add(suite, failed_sync_is_an_unknown_outcome_and_fatal);
     return check_main(suite);
 }
