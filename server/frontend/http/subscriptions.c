@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "proto/model/subscriptions/follower.h"
 #include "proto/model/subscriptions/skipped_jobs.h"
 #include "proto/text/subscription_json.h"
 #include "server/frontend/http/answer.h"
@@ -272,6 +273,16 @@ static struct tuning missing_delays(struct retry_backoff wanted, const struct su
     return tuning;
 }
 
+// A processor reads by the rule of the start in its PUT. A bookmark with a wider rule would let a
+// policy remove events that the processor never got. After a conflict, the packages replace it.
+static bool is_bookmark_of_other_rule(const struct subscription_row *row,
+                                      const struct subscription_definition *wanted)
+{
+    return follower_kind_of(row->name, &row->definition) == FOLLOWER_PROCESSOR &&
+           subscription_definition_skips_dots(&row->definition) !=
+               subscription_definition_skips_dots(wanted);
+}
+
 // An application repeats its PUT at each start. That must still succeed after an operator has
 // changed an option, and if only one of the two sides has a retry delay.
 static bool has_definition(const struct managing *managing, const struct subscription_row *row,
@@ -279,7 +290,8 @@ static bool has_definition(const struct managing *managing, const struct subscri
 {
     struct subscription_definition wanted;
     struct bytes encoded = buffer_bytes(&managing->definition);
-    if (subscription_definition_decode(&encoded, &wanted) != 0) {
+    if (subscription_definition_decode(&encoded, &wanted) != 0 ||
+        is_bookmark_of_other_rule(row, &wanted)) {
         return false;
     }
     *missing_out = missing_delays(wanted.backoff, row);

@@ -289,13 +289,17 @@ def a_processor_replaces_the_bookmark_of_a_first_attempt_with_other_patterns(fol
 
 
 @scenario
-def a_first_attempt_gives_the_bookmark_the_rule_of_its_start_cursor(folder, package):
+def each_first_attempt_gives_the_bookmark_the_rule_of_its_start(folder, package):
     node = Server(folder)
     node.produce("/in/a", "fail")
     node.produce("/in/.b", "skipped")
     before_format_5 = "@~AAAAAAAAAACA"
-    Client(package, node).fails("WeirError", "process", **COPY, start=before_format_5)
-    wait_row(node, "processor", "stuck", lag_events=1)
+    client = Client(package, node)
+    for start, lag in (before_format_5, 1), ("beginning", 2), (before_format_5, 1):
+        client.fails("WeirError", "process", **COPY, start=start)
+        row = ask(node, "GET", f"/subscriptions/{PROCESSOR}").json()
+        expect_equal(row["skips_leading_dots"], start == before_format_5, f"the rule from {start}")
+        wait_row(node, "processor", "stuck", lag_events=lag)
 
 
 @scenario
