@@ -608,6 +608,7 @@ static int run_group(const struct cli *cli, struct options *options)
         .says_heartbeats = options->consumer.says_heartbeats,
         .asked = definition,
         .is_standby = durable->is_standby,
+        .dots = durable->skips_dots ? WEIR_DOTS_SKIP : WEIR_DOTS_AUTO,
         .stops_when_empty = durable->stops_when_empty,
     };
     return group_consumer_run(cli, &group);

@@ -6,6 +6,8 @@
 #include <assert.h>
 #include <stdio.h>
 
+#include "proto/model/reading/glob.h"
+
 static void add_argument(struct stage *stage, const char *argument)
 {
     assert(stage->arguments_count < STAGE_ARGUMENTS_MAX);
@@ -75,16 +77,36 @@ static void add_handler(struct pipeline *pipeline, const struct manifest *manife
     add_argument(stage, "--");
 }
 
-static void add_line_stages(struct pipeline *pipeline, const struct manifest *manifest,
-                            const struct connection_options *connection)
+int pipeline_reads_own_lines(const struct manifest *manifest, bool *is_loop_out,
+                             struct reason *reason)
 {
     const char *input = manifest_get(manifest, MANIFEST_INPUT);
     const char *output = manifest_get(manifest, MANIFEST_OUTPUT);
+    struct glob *glob = NULL;
+    int err =
+        input && output ? glob_compile_with(bytes_of_text(input), DOTS_MATCHED, &glob, reason) : 0;
+    *is_loop_out = glob && glob_matches(glob, bytes_of_text(output));
+    glob_free(glob);
+    return err;
+}
+
+static int add_line_stages(struct pipeline *pipeline, const struct manifest *manifest,
+                           const struct connection_options *connection)
+{
+    const char *input = manifest_get(manifest, MANIFEST_INPUT);
+    const char *output = manifest_get(manifest, MANIFEST_OUTPUT);
+    bool is_loop;
+    if (pipeline_reads_own_lines(manifest, &is_loop, NULL) == ERR_MEMORY) {
+        return ERR_MEMORY;
+    }
     if (input) {
         struct stage *stage = &pipeline->stages[STAGE_INPUT];
         begin_weir_command(stage, "consume", manifest, connection);
         add_subscription(stage, pipeline->subscription, input, manifest);
         add_option(stage, "--output", "raw");
+        if (is_loop) { // the weir that added it took the pattern to skip leading dots
+            add_argument(stage, "--x-skip-dots");
+        }
     }
     if (output) {
         struct stage *stage = &pipeline->stages[STAGE_OUTPUT];
@@ -92,6 +114,7 @@ static void add_line_stages(struct pipeline *pipeline, const struct manifest *ma
         add_option(stage, "--namespace", output);
         add_option(stage, "--lines", "-");
     }
+    return 0;
 }
 
 int pipeline_init(struct pipeline *pipeline, const struct manifest *manifest, const char *program,
@@ -110,9 +133,9 @@ int pipeline_init(struct pipeline *pipeline, const struct manifest *manifest, co
     if (is_handler) {
         add_handler(pipeline, manifest, trial, connection);
     } else {
-        add_line_stages(pipeline, manifest, connection);
+        err = add_line_stages(pipeline, manifest, connection);
         pipeline->stages[STAGE_MAIN].path = program;
     }
     add_argument(&pipeline->stages[STAGE_MAIN], program);
-    return 0;
+    return err;
 }

@@ -23,6 +23,11 @@ struct pipeline {
     char reply_option[PATTERN_BYTES_MAX + 16];
 };
 
+// Finds out whether the input matches the output, if wildcards match leading dots. Fails as
+// glob_compile does for the input.
+int pipeline_reads_own_lines(const struct manifest *manifest, bool *is_loop_out,
+                             struct reason *reason) MUST_CHECK;
+
 // `program` is the path of the program's file. `trial` applies to a handler. ERR_MEMORY.
 int pipeline_init(struct pipeline *pipeline, const struct manifest *manifest, const char *program,
                   enum trial trial, const struct connection_options *connection) MUST_CHECK;

@@ -9,7 +9,6 @@
 #include "client-cli/run/publish.h"
 #include "client-cli/run/serve.h"
 #include "client-cli/subscriptions/exec_options.h"
-#include "proto/model/reading/glob.h"
 #include "proto/text/calendar.h"
 
 enum run_action { ACTION_ADD, ACTION_REMOVE, ACTION_SERVE, ACTION_LIST };
@@ -131,20 +130,11 @@ static void check_handler(const struct run_options *options, struct option_parse
 
 static void check_lines(const struct run_options *options, struct option_parser *parser)
 {
-    const char *input = manifest_get(&options->manifest, MANIFEST_INPUT);
-    const char *output = manifest_get(&options->manifest, MANIFEST_OUTPUT);
-    if (!input || !output) {
-        return;
-    }
-    struct glob *glob;
+    bool is_loop;
     struct reason reason;
-    if (glob_compile_with(bytes_of_text(input), DOTS_MATCHED, &glob, &reason) != 0) {
+    if (pipeline_reads_own_lines(&options->manifest, &is_loop, &reason) != 0) {
         argp_failure(parser->state, STATUS_FAILURE, 0, "--input: %s", reason.text);
-        return;
-    }
-    bool is_loop = glob_matches(glob, bytes_of_text(output));
-    glob_free(glob);
-    if (is_loop) {
+    } else if (is_loop) {
         option_refuse(parser, "--input matches --output, so the program would read its own lines");
     }
 }

@@ -410,7 +410,10 @@ int group_consumer_run(const struct cli *cli, const struct group_consumer_option
     backlog_init(&consumer.backlog, options->stops_when_empty ? attach.name : NULL);
     int status =
         group_member_open(&consumer.member, cli, cli->wake_fd, options->reconnects, &attach);
-    status = status != 0 ? status : group_member_attach(&consumer.member, &attach);
+    if (status == 0) {
+        weir_set_dots(consumer.member.weir, options->dots);
+        status = group_member_attach(&consumer.member, &attach);
+    }
     consumer.member.asked = options->asked;
     consumer.member.is_standby = options->is_standby;
     if (status == 0 && wakes_add_reader(&consumer.member.wakes, TAG_READER) != 0) {

@@ -11,6 +11,7 @@ struct group_consumer_options {
     bool is_manual; // acknowledgements are read from standard input
     bool reconnects;
     bool says_heartbeats;
+    enum weir_dots dots;                 // of a subscription that it creates
     bool is_standby;                     // see struct group_member
     const struct weir_definition *asked; // see struct group_member
     bool stops_when_empty;               // see client-cli/subscriptions/backlog.h

@@ -49,6 +49,8 @@ static const struct option_row rows[] = {
     {"in-flight", 0, "N", &durable_group,
      "Take at most N events that are not acknowledged yet (default: 100)",
      AS_NUMBER(struct subscription_options, in_flight, 1, IN_FLIGHT_MAX)},
+    {"x-skip-dots", 0, NULL, &durable_group, NULL,
+     AS_FLAG(struct subscription_options, skips_dots)},
     {0},
 };
 

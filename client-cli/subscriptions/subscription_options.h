@@ -9,6 +9,7 @@ struct subscription_options {
     bool is_manual;   // --ack manual
     bool stops_when_empty;
     bool is_standby;
+    bool skips_dots; // if it is created
     uint32_t in_flight;
     struct definition_options definition; // how it is shared; the rest is the caller's to fill in
 };

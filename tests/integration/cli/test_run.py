@@ -112,6 +112,18 @@ def lines_flow_in_and_out_and_a_stop_loses_none(folder):
 
 
 @test
+def a_program_of_1_3_0_does_not_read_its_lines_from_a_name_with_a_dot(folder: str) -> None:
+    site = Site(folder)
+    site.store("job", site.signed("exec cat\n", more="input /a/**\noutput /a/.out\n"))
+    serve = site.serve("job")
+    for count, line in enumerate(("1", "2"), 1):
+        site.server.produce("/a/in", line)
+        site.wait_data("/a/.out", count)
+    expect_equal(site.wait_data("/a/.out", 2), ["1", "2"], "the lines")
+    stop(serve)
+
+
+@test
 def a_program_starts_at_the_end_or_at_a_time_and_has_a_group_key(folder):
     site = Site(folder)
     site.server.produce("/in", "before add")
