@@ -48,7 +48,7 @@ static struct bytes draw_value(void)
 static struct filter *draw_filter(void)
 {
     char texts[3][TEXT_SIZE];
-    struct filter_entry patterns[3];
+    struct filter_entry patterns[3] = {0};
     size_t count = 1 + below(3);
     for (size_t i = 0; i < count; i++) {
         patterns[i].is_exact = below(6) == 0;

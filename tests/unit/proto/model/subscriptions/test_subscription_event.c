@@ -151,7 +151,7 @@ START_TEST(what_makes_no_sense_is_refused)
         {SUBSCRIPTION_CREATED, 38, 0xff},    // a long name of an attribute
         {SUBSCRIPTION_CREATED, 43, 65},      // more patterns than there may be
         {SUBSCRIPTION_CREATED, 45, 17},      // more attributes
-        {SUBSCRIPTION_CREATED, 50, 2},       // a kind of entry that is unknown
+        {SUBSCRIPTION_CREATED, 50, 3},       // a kind of entry that is unknown
         {SUBSCRIPTION_CREATED, 52, 0},       // an empty pattern
         {SUBSCRIPTION_CREATED, 63, 0},       // an attribute without a name
         {SUBSCRIPTION_RESET, 77, 0x81},      // a start that is less than what is there
