@@ -250,6 +250,7 @@ struct hosting {
     uint64_t reader_at_ms;   // timestamp of what it brought last; 0: nothing
     bool has_caught_up;      // the reader; what it brought may wait yet
     bool has_left_some;      // the reader, for the group had no room
+    bool is_short;           // one of the recipients is short
     struct list_node held;
     size_t held_bytes;
     struct list_node holding_link; // of groups.holding
@@ -267,7 +268,6 @@ struct hosting {
     // going out: pieces that follow each other in one block
     struct recipient *piece_to; // NULL: none
     struct piece piece;
-    bool is_short; // one of the recipients is
 
     struct list_node redeliveries;
     uint32_t redeliveries_reading;
@@ -299,11 +299,11 @@ struct hosting {
     uint32_t failed_checks;     // each may have missed a removal
     bool is_searching_removals; // see host_search_removals
     bool are_leases_doubted;    // that search has found a removal
+    bool is_trim_untold;        // a trim has taken an open event, and no notice has said so yet
 
     struct tree_node by_name;  // `low` is 0 while it is not in the tree
     uint64_t concerned_serial; // the removals above it, up to groups.gone_serial, do not concern it
     struct version_vector trim_floor; // trims have taken all of the group's events inside it
-    bool is_trim_untold;              // one of them was open, and no notice has said so yet
     struct recheck recheck;
     struct position failed_ranges;  // whose checks have failed
     struct instant failed_retry_at; // then they are checked again

@@ -68,8 +68,7 @@ struct session {
     struct list_node patient_link; // of those that have only answers to acknowledgements
     struct instant patient_until;
     struct list_node congested_link;
-    bool congested_may_wait; // which of node->append_bytes has no room for its produce
-    size_t congested_bytes;  // the length of that produce
+    size_t congested_bytes; // the length of the produce that has no room
     struct pace_ticket pace_ticket;
     uint32_t features;
     enum protocol protocol;
@@ -80,7 +79,9 @@ struct session {
     bool is_saturated;
     bool is_unpipelined;
     bool fails_alone;
-    bool holds_stubs; // it has asked for a STRAND
+    bool holds_stubs;        // it has asked for a STRAND
+    bool congested_may_wait; // which of node->append_bytes has no room for its produce
+    bool is_handing_out;
 
     // what it may do (access.c)
     const struct rights *rights; // as long as the service's access; NULL: everything
@@ -103,10 +104,10 @@ struct session {
     uint32_t answers_capacity;
     uint32_t answers_first;
     uint32_t answers_count;
+    uint32_t open_requests;  // their reply is not taken yet
     uint64_t answers_total;  // ever
     uint32_t answers_acked;  // of answers_count: to acknowledgements
     uint32_t answers_in_row; // taken since a subscription had its turn
-    uint32_t open_requests;  // their reply is not taken yet
     size_t answer_bytes;     // owned by replies that are not taken yet
     struct answer taken;     // what the last item points into
     struct buffer item_cursor;
@@ -118,15 +119,15 @@ struct session {
     struct list_node produces_held; // in the store, not yet on as many nodes as were asked for
     struct instant refuses_until;   // produces: see produce_is_allowed
     uint64_t last_attempt;          // the number in the last PRODUCE's tag; 0: it had none
-    bool is_run_refused;            // see produces_note_attempt
     size_t append_bytes;            // of produces that are not answered
     struct duration held_back;      // the sum of its queries' waits for held-back events
     uint32_t waiters_count;
     uint32_t plain_launched;           // produces in the store
-    bool is_pipeline_refused;          // belongs to the store while it has any of them
     uint32_t numbered_launched;        // numbered produces that the router has, or is about to get
     bool has_unsettled;                // see produces_refuse_rest
     bool has_numbered_failed;          // as "not stored" or "unknown": no further one is accepted
+    bool is_pipeline_refused;          // belongs to the store while it has any of them
+    bool is_run_refused;               // see produces_note_attempt
     struct event_id numbered_head;     // of the last numbered produce or barrier that succeeded
     struct numbered_pipeline pipeline; // belongs to the first loop
     struct slab_source numbered_slabs; // holds a slab only while numbered_launched > 0
@@ -143,14 +144,13 @@ struct session {
     struct list_node subscriptions_ready; // have an item
     struct list_node readers_waiting;     // for one of the places of those that read
     uint32_t readers_count;
-    bool is_handing_out;
+    uint32_t takes_open; // TAKEs that the first loop has
 
     struct list_node consumers;         // of durable subscriptions
     struct list_node consumers_ready;   // have an item
     struct list_node consumers_stopped; // end behind answers
     struct instant sending_at;          // they are told again that the client is being sent to
     struct list_node asks;              // about durable subscriptions, that wait for `after`
-    uint32_t takes_open;                // TAKEs that the first loop has
     struct letter *takes_cancel;        // for them, made ahead
 };
 
