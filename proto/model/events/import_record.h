@@ -4,9 +4,10 @@
 // Its data is decimal numbers with a space after each: the hash64 of the source cluster's uuid as
 // text, an actor, and for each run of counters its distance from the end of the previous run, and
 // its length. The node adds the attribute "writer": the name of the token, or "**" for a client
-// without limits. It also adds each of the token's rights to produce, as "name" or as "subtree"
-// with its "**". An import obeys the records of "**" and of its own token, and those of other
-// tokens for the namespaces that their rights covered.
+// without limits. After a token's record, unless it is a claim, the node stores a copy for each of
+// the token's rights to produce. A copy's only attribute is that right, as "name" or as "subtree"
+// with its "**". Other tokens read only the copies whose right overlaps what they may read. An
+// import obeys the records of "**" and of its own token, and each copy within its right.
 #pragma once
 
 #include "proto/base/bytes.h"

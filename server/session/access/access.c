@@ -425,7 +425,8 @@ const struct denial *access_refuses(const struct session *session, const struct 
 bool access_shows(const struct session *session, const struct event *event)
 {
     const struct rights *rights = session->rights;
-    if (session->derived && namespace_is_system(event->name)) {
+    if ((session->derived && namespace_is_system(event->name)) ||
+        (rights && namespace_is_imports(event->name))) {
         return false;
     }
     return !namespace_is_hidden(event->name) &&

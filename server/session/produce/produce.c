@@ -45,6 +45,15 @@ static size_t copy_runs(struct service *service, struct append_run *runs, uint32
     return length;
 }
 
+static uint32_t count_events(const struct append_run *runs, uint32_t runs_count)
+{
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < runs_count; i++) {
+        count += runs[i].count;
+    }
+    return count;
+}
+
 static struct append_tag tag_of(const struct service *service, const struct produce_tag *tag,
                                 const struct produce_input *input,
                                 const struct produce_draft *draft)
@@ -85,7 +94,7 @@ static struct produce *produce_new(struct session *session, const struct request
                 .is_separate = request->produce.is_separate && !draft->is_system &&
                                request->produce.local_key.length == 0,
                 .tag = tag_of(service, &request->produce.tag, &stored, draft),
-                .events = request->produce.events_count,
+                .events = count_events(service->runs, runs_count),
                 .is_pipeline_refused =
                     session->is_unpipelined ? NULL : &session->is_pipeline_refused,
                 .has_ttl = draft->has_ttl,
@@ -104,6 +113,7 @@ static struct produce *produce_new(struct session *session, const struct request
             },
         .replicas = request->produce.replicas,
         .replicas_timeout_ms = request->produce.replicas_timeout_ms,
+        .is_import_record = draft->is_system,
     };
     list_init(&produce->replica_link);
     return produce;

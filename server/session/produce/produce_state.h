@@ -12,6 +12,7 @@ struct produce {
     struct append append;
     uint32_t replicas; // as the client has asked
     uint32_t replicas_timeout_ms;
+    bool is_import_record; // the client has sent one event, and `append` also has its copies
 
     // replica_wait.c
     struct list_node replica_link; // of the service's that wait for other nodes

@@ -65,7 +65,7 @@ static void answer_and_end(struct produce *produce, uint32_t nodes)
     struct answer answer = {
         .id = produce->queued.id,
         .kind = REPLY_PRODUCED,
-        .code = produce->append.events,
+        .code = produce->is_import_record ? 1 : produce->append.events,
         .remarks = remarks_of(produce, nodes),
         .nodes = nodes,
         .first = {.counter = produce->append.first, .actor = produce->append.actor},

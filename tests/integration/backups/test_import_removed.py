@@ -183,6 +183,32 @@ def a_token_reads_no_records_of_unrelated_tokens(folder):
 
 
 @test
+def a_token_learns_only_the_rights_that_overlap_its_own(folder):
+    target = Server(folder)
+    text = exported(("1.1", "/shared/a", "a"), ("2.1", "/t/acme/b", "b"))
+    imported(target, text, env=importer(target, "acme", "/t/acme/**", "/shared/**"))
+    reader = token_for(target, "reader", "--read", "/shared/a")
+    other = token_for(target, "other", "--produce", "/shared/a", "--consume", "/shared/a")
+    seen = target.weir("consume", *RECORDS, "--output", "json", env=other).lines
+    expect_equal([json.loads(line)["attributes"] for line in seen], [{"subtree": "/shared/**"}])
+    for record in target.events(*RECORDS):
+        for token in (reader, other):
+            target.weir("get", record["id"], env=token, status=NOT_FOUND)
+
+
+@test
+def a_large_record_counts_for_each_of_32_rights_at_every_member(folder):
+    names = [f"/t/{n}/{'x' * 200}" for n in range(32)]
+    text = exported(*((f"{10**9 * n}.1", names[n % 32], "x") for n in range(1, 3001)))
+    with Cluster(folder, 2) as cluster:
+        imported(cluster[1], text, env=importer(cluster[1], "old", *names))
+        cluster[1].weir("rm", "--tree", "/t", "--yes")
+        cluster.wait_equal()
+        said = imported(cluster[2], text)
+    expect("0 events imported, 0 were there already, 3000 removed" in said, "counts", said)
+
+
+@test
 def a_token_imports_names_with_a_leading_dot_once(folder):
     target = Server(folder)
     token = token_for(target, "files", "--produce", "**", "--consume", "/files/**")
