@@ -126,7 +126,8 @@ func (h *history) catchUp(ctx context.Context, c *Client) error {
 	}
 	if hasPlain && !h.config.SkipPlain {
 		return fmt.Errorf("%w: %s has plain events, which the state would lack: produce them "+
-			"again with an expectation and remove them with `weir rm ID`, or set SkipPlain",
+			"again with an expectation and a new key, and remove them with `weir rm ID`, or set "+
+			"SkipPlain. If it has only plain events, produce them to a new namespace",
 			ErrConflict, h.config.Namespace)
 	}
 	h.version = max(h.version, h.reported) // a notice may lack the missing numbers

@@ -198,7 +198,8 @@ export function goneInUpdate(namespace, cause, fromNumber) {
 /** @param {string} namespace */
 export const plainInHistory = (namespace) => new Conflict(
   `${namespace} has plain events, which the state would lack: produce them again with an expect ` +
-  "and remove them with `weir rm ID`, or pass skipPlain: true");
+  "and a new key, and remove them with `weir rm ID`, or pass skipPlain: true. If it has only " +
+  "plain events, produce them to a new namespace");
 
 /** @param {string} namespace @param {Gone} cause */
 export function goneInAggregate(namespace, cause) {

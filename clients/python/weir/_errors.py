@@ -142,7 +142,8 @@ def _gone(problem: dict[str, Any]) -> Gone:
 def plain_in_history(namespace: str) -> Conflict:
     return Conflict(
         f"{namespace} has plain events, which the state would lack: produce them again with an "
-        "expect and remove them with `weir rm ID`, or pass skip_plain=True"
+        "expect and a new key, and remove them with `weir rm ID`, or pass skip_plain=True. If it "
+        "has only plain events, produce them to a new namespace"
     )
 
 

@@ -122,7 +122,8 @@ impl Update {
         if events.has_skipped_plain() && !self.skips_plain {
             let detail = format!(
                 "{} has plain events, which the state would lack: produce them again with an \
-                 expectation and remove them with `weir rm ID`, or add .skip_plain()",
+                 expectation and a new key, and remove them with `weir rm ID`, or add \
+                 .skip_plain(). If it has only plain events, produce them to a new namespace",
                 self.namespace
             );
             return Err(Error::new(ErrorKind::Conflict, detail));

@@ -100,7 +100,8 @@ def an_update_fails_at_a_plain_event_unless_it_may_skip_it(folder: str, package:
     node.produce("/a", "100", options=("--expect", "none"))
     [plain] = node.produce("/a", "-100", options=("--key", "k"))
     refusal = client.fails("Conflict", "withdraw", namespace="/a", amount=90)
-    expect("weir rm ID" in refusal["detail"], "the error has no remedy", refusal)
+    for remedy in "and a new key", "weir rm ID", "a new namespace":
+        expect(remedy in refusal["detail"], f"the error does not say '{remedy}'", refusal)
     expect_equal(texts(node, "/a"), ["100", "-100"], "events")
     asked = {"namespace": "/a", "amount": 5, "key": "w"}
     expect_equal(client.ask("withdraw", **asked, skip_plain=True), {"number": 2, "repeated": False})

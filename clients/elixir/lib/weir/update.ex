@@ -45,7 +45,8 @@ defmodule Weir.Update do
   defp on_plain(update) do
     message =
       "#{inspect(update.namespace)} has plain events, which the state would lack: produce them " <>
-        "again with :expect and remove them with `weir rm ID`, or pass skip_plain: true"
+        "again with :expect and a new key, and remove them with `weir rm ID`, or pass " <>
+        "skip_plain: true. If it has only plain events, produce them to a new namespace"
 
     if update.opts[:skip_plain], do: :skip, else: %Error{reason: :conflict, message: message}
   end

@@ -80,7 +80,8 @@ final class Update {
       String detail =
           namespace
               + " has plain events, which the state would lack: produce them again with an Expect"
-              + " and remove them with `weir rm ID`, or use UpdateOptions.skipPlain";
+              + " and a new key, and remove them with `weir rm ID`, or use UpdateOptions.skipPlain."
+              + " If it has only plain events, produce them to a new namespace";
       throw new ConflictException(Json.object().put("detail", detail));
     }
   }
