@@ -112,7 +112,7 @@ static int set_list(struct reader *reader, enum config_key key, struct fy_node *
         char word[128];
         bool is_word = scalar_text(node, word, sizeof word);
         reason_set(&why, ERR_INVALID, "%s: must be a list%s%s%s", config_key_name(key),
-                   is_word ? ", for example [" : "", is_word ? word : "", is_word ? "]" : "");
+                   is_word ? ", for example ['" : "", is_word ? word : "", is_word ? "']" : "");
         return fail_at(reader, node, name, why.text);
     }
     struct config_source source = {.origin = CONFIG_FROM_FILE,

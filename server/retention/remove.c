@@ -411,10 +411,9 @@ static void name_looked_up(struct retention_read *reading)
     }
     // Not WIRE_NOT_FOUND, which a program may take for "removed already".
     refuse_request(removing, WIRE_INVALID_ARGUMENT,
-                   "nothing was removed: a removal takes one exact name, not a pattern, and no "
-                   "namespace has this name. Remove a tree by its root (weir rm --tree NAME, or "
-                   "?tree), or list the matching namespaces (weir namespaces PATTERN, or GET "
-                   "/namespaces), and remove each of them");
+                   "nothing was removed: a removal takes a name, not a pattern, and no namespace "
+                   "has this name. Name the root of a tree (weir rm --tree /a, or ?tree), or list "
+                   "the matches (weir namespaces PATTERN, or GET /namespaces) and remove each");
 }
 
 // A name may contain '*'. But if no event, not even a removed one, has that name, then a

@@ -170,7 +170,7 @@ def mistakes_remove_nothing(folder: str) -> None:
         ("/$weir/parked/a", "of the system"),
     ):
         said = server.weir("rm", "--tree", root, "--yes", status=FAILED).stderr
-        expect(words in said, "the cause is not named", root, said)
+        expect(words in said and "..." not in said, "the cause is not named in full", root, said)
     for options in (("--yes", first), ("--yes", "--before", "1h"), ("--yes", "-n", "/a"), ()):
         server.weir("rm", "--tree", ROOT, *options, status=USAGE)
     expect_equal(names(server), [f"{ROOT}/a"], "names")

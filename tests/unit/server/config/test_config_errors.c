@@ -33,9 +33,10 @@ START_TEST(a_wrong_type_is_named_with_its_place)
                "weir.yaml:1:13: io_threads: 'some' is not a whole number or auto");
     check_file("data_dir: [a]\n", "weir.yaml:1:1: data_dir: must be text");
     check_file("listen: 127.0.0.1\n",
-               "weir.yaml:1:9: listen: must be a list, for example [127.0.0.1]");
+               "weir.yaml:1:9: listen: must be a list, for example ['127.0.0.1']");
+    check_file("listen: '*'\n", "weir.yaml:1:9: listen: must be a list, for example ['*']");
     check_file("http_names: a.example\n",
-               "weir.yaml:1:13: http_names: must be a list, for example [a.example]");
+               "weir.yaml:1:13: http_names: must be a list, for example ['a.example']");
     check_file("http_names: {a: b}\n", "weir.yaml:1:1: http_names: must be a list");
     check_file("listen: [[a]]\n", "weir.yaml:1:1: listen: must be text");
     check_file("log: debug\n", "weir.yaml:1:6: log: must be a mapping, for example {level: debug}");
