@@ -37,8 +37,9 @@ static struct reply_pattern pattern_of(const char *name)
 }
 
 struct reply_policies {
-    uint64_t age_ms; // the shortest; UINT64_MAX if no policy has an age
-    bool has_exact;  // a policy has the exact pattern, so a new one would replace it
+    uint64_t age_ms;       // the shortest; UINT64_MAX if no policy has an age
+    bool has_exact;        // a policy has the exact pattern, so a new one would replace it
+    uint64_t exact_age_ms; // of that policy; 0 if it has no age
 };
 
 static struct reply_policies read_policies(const struct weir_result *listed, const char *pattern)
@@ -49,7 +50,10 @@ static struct reply_policies read_policies(const struct weir_result *listed, con
         if (policy->age_ms != 0 && policy->age_ms < found.age_ms) {
             found.age_ms = policy->age_ms;
         }
-        found.has_exact |= bytes_equal(bytes_from(policy->pattern), bytes_of_text(pattern));
+        if (bytes_equal(bytes_from(policy->pattern), bytes_of_text(pattern))) {
+            found.has_exact = true;
+            found.exact_age_ms = policy->age_ms;
+        }
     }
     return found;
 }
@@ -81,13 +85,29 @@ static int find_events(const struct cli *cli, struct weir *weir, const char *nam
     return status;
 }
 
+static int refuse_other_policy(const struct gateway_options *options,
+                               const struct reply_pattern *pattern)
+{
+    if (options->expire_ms == 0) {
+        cli_say("--expire never does not replace the policy that removes the replies in %s: run "
+                "`weir retention delete '%s'`, or give --expire the age of that policy",
+                options->reply_name, pattern->quoted);
+    } else {
+        cli_say("--expire does not replace the policy of %s: run `weir retention set '%s' --age "
+                "%s`, and repeat its other limits there",
+                options->reply_name, pattern->quoted, options->expire_text);
+    }
+    return STATUS_FAILURE;
+}
+
 static int ensure_policy(const struct cli *cli, const struct gateway_options *options,
                          struct weir *weir)
 {
     const struct reply_pattern pattern = pattern_of(options->reply_name);
     // Before the list: another `serve` that starts now sets its policy before it gets replies.
-    bool has_events;
-    int status = find_events(cli, weir, options->reply_name, &has_events);
+    bool has_events = false;
+    bool expires = options->expire_ms != 0;
+    int status = expires ? find_events(cli, weir, options->reply_name, &has_events) : 0;
     if (status != 0) {
         return status;
     }
@@ -101,17 +121,21 @@ static int ensure_policy(const struct cli *cli, const struct gateway_options *op
         return status;
     }
     if (result->err != 0) {
-        return refuse_start(options, &pattern, result);
+        return expires ? refuse_start(options, &pattern, result) : 0; // never needs no right
     }
     struct reply_policies found = read_policies(result, pattern.text);
-    if (found.age_ms <= options->expire_ms) {
-        return 0;
+    uint64_t wanted_ms = expires ? options->expire_ms : UINT64_MAX;
+    if ((found.exact_age_ms != 0 && found.exact_age_ms < wanted_ms) ||
+        (found.has_exact && found.age_ms > wanted_ms)) {
+        return refuse_other_policy(options, &pattern);
     }
-    if (found.has_exact) {
-        cli_say("--expire does not replace the policy of %s: run `weir retention set '%s' --age "
-                "%s`, and repeat its other limits there",
-                options->reply_name, pattern.quoted, options->expire_text);
-        return STATUS_FAILURE;
+    if (found.age_ms < wanted_ms) {
+        cli_say("a wider policy removes the replies in %s earlier than --expire says: see `weir "
+                "retention list`",
+                options->reply_name);
+    }
+    if (found.age_ms <= wanted_ms) {
+        return 0;
     }
     if (has_events) {
         cli_say("--expire would also remove the events that %s already has: if they may go, run "
@@ -138,7 +162,6 @@ static int ensure_policy(const struct cli *cli, const struct gateway_options *op
 
 int expiry_ensure_policy(const struct cli *cli, const struct gateway_options *options)
 {
-    assert(options->expire_ms != 0);
     struct weir *weir = NULL;
     const char *access;
     int status = administrator_open(cli, true, &access, &weir);

@@ -104,7 +104,7 @@ int relay_open(struct relay *relay, const struct cli *cli, const struct gateway_
     if (status == 0) {
         status = follow_replies(relay);
     }
-    if (status == 0 && options->expire_ms != 0) {
+    if (status == 0) {
         status = expiry_ensure_policy(cli, options);
     }
     return status;

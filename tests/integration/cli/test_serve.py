@@ -425,16 +425,18 @@ def expire_changes_no_policy(folder: str) -> None:
         return {policy["pattern"]: policy.get("age_ms") for policy in policies}
 
     serve = ("serve", "-n/web", f"--listen={free_port()}")
-    for expire in "2h", "3h":
-        Site(node, "--expire", expire, "--reply", "/r[1]?").stop()
-    said = node.weir(*serve, "--expire=1h", "--reply=/r[1]?", status=1).stderr
-    expect("does not replace" in said, "no reason", said)
+    for _ in range(2):
+        Site(node, "--expire", "2h", "--reply", "/r[1]?").stop()
+    for expire, remedy in ("1h", "--age 1h"), ("3h", "--age 3h"), ("never", "retention delete"):
+        said = node.weir(*serve, f"--expire={expire}", "--reply=/r[1]?", status=1).stderr
+        expect("does not replace" in said and remedy in said, "no reason or remedy", said)
     expect_equal(ages(), {r"/r\[1]\?": 7200000})
     node.weir("retention", "set", "/web/reply", "--events", "5", "--yes")
     expect("other limits" in node.weir(*serve, "--expire=1h", status=1).stderr, "no reason")
     node.weir("retention", "set", "/web/*", "--age", "1h", "--yes")
     before = ages()
     Site(node, "--expire", "1h").stop()
+    node.weir_start(*serve, "--expire=never").stderr.wait_line("a wider policy removes", 30)
     expect_equal(ages(), before)
     for wrong in ["--expire=1h", "--ttl=1h"], ["--expire=4s"], ["--expire=0"]:
         expect("--expire" in node.weir(*serve, *wrong, status=2).stderr, "no reason", wrong)
