@@ -524,6 +524,8 @@ int archive_export_run(const struct cli *cli, const struct archive_export_option
         status = check_stop(&exporter);
     }
     if (status == 0) {
+        export_marks_warn_of_dots(buffer_bytes(&exporter.patterns), options->patterns->texts,
+                                  options->patterns->count, exporter.weir);
         status = export_events(&exporter);
     }
     weir_free(exporter.weir);

@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "client-cli/common/command.h"
 #include "client-cli/common/dots.h"
 #include "proto/text/json.h"
 
@@ -104,6 +105,16 @@ enum dot_rule export_marks_dots(struct bytes patterns)
     return patterns.length > 0 && memmem(patterns.data, patterns.length, END, strlen(END))
                ? DOTS_MATCHED
                : DOTS_SKIPPED;
+}
+
+void export_marks_warn_of_dots(struct bytes marks, const char *const *patterns, size_t count,
+                               const struct weir *weir)
+{
+    if (export_marks_dots(marks) == DOTS_SKIPPED && dots_matter(patterns, count) &&
+        dots_of_client(weir) == DOTS_MATCHED) {
+        cli_say("this export skips leading dots, as in /files/.env, because it began before "
+                "format 5 or with an older weir. To get such names, export to a new location");
+    }
 }
 
 int export_marks_append_reads(struct buffer *out, const char *reads)

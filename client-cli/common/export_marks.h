@@ -14,6 +14,8 @@
 #include "proto/base/limits.h"
 #include "proto/model/reading/glob.h"
 
+struct weir;
+
 enum { EXPORT_CLUSTER_SIZE = 37 };
 
 #define EXPORT_LINE_BYTES_MAX (6 * EVENT_DATA_BYTES_CEILING + MIB) // six bytes for one: \u0000
@@ -53,6 +55,10 @@ int export_marks_append_patterns(struct buffer *out, const char *const *patterns
 
 // Returns the rule that such marks name.
 enum dot_rule export_marks_dots(struct bytes patterns);
+
+// Says so if an export with these marks omits names that a new one at this client's node would get.
+void export_marks_warn_of_dots(struct bytes marks, const char *const *patterns, size_t count,
+                               const struct weir *weir);
 
 // How many bytes the patterns take in front of this text.
 size_t export_marks_patterns(struct bytes text);

@@ -500,6 +500,8 @@ static int export_events(const struct cli *cli, const struct options *options, s
     if (status != 0) {
         return status;
     }
+    export_marks_warn_of_dots(buffer_bytes(&place->patterns), options->patterns.texts,
+                              options->patterns.count, place->weir);
     const struct consumer_options consume = {
         .subscribe =
             {

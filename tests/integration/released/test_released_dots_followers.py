@@ -163,6 +163,9 @@ def exports_and_archives_keep_their_rule(folder: str) -> None:
         if number == 1:
             upgrade(node)
     expect_equal(exported(file), ["al1", "al2", "al3"], "the old export")
+    for location in file, archive:
+        said = node.weir("export", location, *USERS).stderr
+        expect_equal(said.count("skips leading dots"), 1, f"the remarks about {location}")
     expect(skips_dots(node, "export.old"), "the bookmark is wider than the archive")
     add_users(node, 4)
     expect_equal(replayed(node, archive), ["al1", "al2", "al3", "al4"], "the old archive")
@@ -173,7 +176,11 @@ def exports_and_archives_keep_their_rule(folder: str) -> None:
 
     new_file, new_archive = f"{folder}/new.json", f"{folder}/new/"
     for location in new_file, new_archive:
-        run(CLI, node, "export", location, *USERS)
+        for _ in range(2):
+            expect(
+                "leading dots" not in node.weir("export", location, *USERS).stderr,
+                "a needless remark",
+            )
         run(old.weir, node, "export", location, *USERS, status=1)
     target = start_old(folder, old, "target")
     for location in file, new_file:
