@@ -195,6 +195,18 @@ static int apply_rate(const struct cli *cli, struct weir *weir,
     return status;
 }
 
+// The subscription may have existed already, or have taken the rule from its start cursor.
+static void warn_of_dots(struct weir *weir, const char *name)
+{
+    const struct weir_subscription_row *row;
+    if (weir_get_dots(weir) == WEIR_DOTS_MATCH &&
+        definition_find_row(NULL, weir, name, &row) == 0 && row && row->skips_leading_dots) {
+        cli_say("%s: it skips leading dots, as in /files/.env. The manual's page \"Upgrading\" "
+                "says how to change that without losing jobs",
+                name);
+    }
+}
+
 static int run_connected(const struct cli *cli, struct weir *weir,
                          const struct change_options *options, struct output *output)
 {
@@ -230,6 +242,9 @@ int change_run(const struct cli *cli, const struct change_options *options)
     struct output output;
     output_init(&output, cli->signal);
     status = run_connected(cli, weir, options, &output);
+    if (change->kind == WEIR_CHANGE_CREATE && !*cli->signal) {
+        warn_of_dots(weir, change->name);
+    }
     output_deinit(&output);
     weir_free(weir);
     return status;

@@ -233,6 +233,28 @@ static int status_of_flush(const struct cli *cli, int outcome)
                                            : STATUS_FAILURE;
 }
 
+// A position has passed the names that the subscription skips. So its cursor states that rule, or a
+// subscription that starts there would count their jobs as done.
+static int format_position(const struct weir_subscription_row *row, const char *cluster,
+                           struct buffer *out)
+{
+    if (!row->skips_leading_dots) {
+        return cursor_to_opaque(row->cursor, cluster, out);
+    }
+    struct version_vector vector = {0};
+    struct buffer rule = {0};
+    struct buffer text = {0};
+    int err = cursor_parse_any(row->cursor, &vector, NULL, NULL);
+    err = err != 0 ? err : accounted_set_dots(&rule, DOTS_SKIPPED);
+    err = err != 0 ? err : cursor_format(0, &vector, buffer_bytes(&rule), &text);
+    err = err != 0 ? err : buffer_append(&text, bytes_of("", 1));
+    err = err != 0 ? err : cursor_to_opaque((const char *)text.data, cluster, out);
+    buffer_deinit(&text);
+    buffer_deinit(&rule);
+    version_vector_deinit(&vector);
+    return err;
+}
+
 static int print_row(struct output *output, const struct options *options,
                      const struct weir_subscription_row *row, const struct weir_result *result,
                      const char *parked)
@@ -245,7 +267,7 @@ static int print_row(struct output *output, const struct options *options,
     struct buffer up_to = {0};
     struct weir_subscription_row shown = *row;
     struct weir_gone gone;
-    int err = cursor_to_opaque(row->cursor, options->peer.cluster, &cursor);
+    int err = format_position(row, options->peer.cluster, &cursor);
     shown.cursor = (const char *)cursor.data;
     if (err == 0 && row->gone && options->format == FORMAT_JSON) {
         gone = *row->gone;

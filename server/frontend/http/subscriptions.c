@@ -184,9 +184,15 @@ static void open_row(const struct http *http, const struct subscription_row *row
 {
     const struct managing *managing = http->kept;
     struct buffer cursor = {0};
-    if (to->err == 0) {
-        to->err = http_cursor_append(http, row->cursor, &cursor);
+    struct buffer rule = {0};
+    // Otherwise a subscription that starts at this cursor would count the skipped jobs as done.
+    if (to->err == 0 && subscription_definition_skips_dots(&row->definition)) {
+        to->err = accounted_set_dots(&rule, DOTS_SKIPPED);
     }
+    if (to->err == 0) {
+        to->err = http_cursor_append_accounted(http, row->cursor, buffer_bytes(&rule), &cursor);
+    }
+    buffer_deinit(&rule);
     subscription_json_open(to, row, buffer_bytes(&cursor), managing->asked != SUBSCRIPTIONS_LIST);
     buffer_deinit(&cursor);
 }

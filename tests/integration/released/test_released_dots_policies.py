@@ -204,6 +204,37 @@ def done_by_removes_only_what_the_subscription_matches(folder: str) -> None:
 
 
 @test
+def a_subscription_from_the_cursor_of_an_old_one_loses_no_job(folder: str) -> None:
+    node, deep = member_of_format_4(folder), "/users/a/.b/c"
+    create = ("subscriptions", "create", "mail", "-n", "/users/**")
+    node.weir(*create)
+    for name in BOB, deep, AL:
+        node.produce(name, "x")
+    upgrade(node)
+    expect(SKIPS in node.weir(*create, status=1).stderr, "a repeated creation is silent")
+    expect_equal(work_off(node, "mail"), [AL], "the jobs")
+    shown = node.weir("subscriptions", "show", "mail", "-o", "json").json_lines()[0]
+    for row in shown, ask(node, "GET", "/subscriptions/mail").json():
+        node.weir("subscriptions", "delete", "mail", "--yes")
+        expect(SKIPS in node.weir(*create, "--from", row["cursor"]).stderr, "the rule has changed")
+    set_policy(node, "/users/**", "--done-by", "mail")
+    wait_for_names(node, BOB, deep)
+
+    # The steps of upgrading.md.
+    dotted = ("-n", "/users/**/.*", "-n", "/users/**/.*/**")
+    done = node.weir("exec", "--subscription", "dots", *dotted, "--stop-when-empty", "--", "cat")
+    expect_equal(done.stdout.count("x"), 2, "the skipped jobs")
+    for name in "mail", "dots":
+        node.weir("subscriptions", "delete", name, "--yes")
+    node.weir("retention", "delete", "/users/**")
+    expect(SKIPS not in node.weir(*create, "--from", "end").stderr, "the rule has stayed")
+    set_policy(node, "/users/**", "--done-by", "mail")
+    node.produce("/users/.new", "x")
+    wait_for_names(node, "/users/.new")
+    expect_equal(work_off(node, "mail"), ["/users/.new"], "the jobs after the change")
+
+
+@test
 def a_policy_takes_the_positions_of_links_only_if_it_names_them(folder: str) -> None:
     node = Server(folder)
     node.produce(POSITION, "x")
