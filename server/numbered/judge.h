@@ -15,6 +15,7 @@ struct last_number {
 struct stored_request {
     struct event_id first; // none: there is no such request, and the other fields are 0
     uint32_t count;
+    bool is_timer;   // `first` is the id of a timer
     uint64_t number; // of the first event; 0: the events have neither numbers nor a time
     uint64_t time_ms;
     uint64_t epoch;

@@ -62,7 +62,12 @@ static void add_keyed_event(struct leader *leader, struct cached_row *key,
     const struct event_origin origin = {
         .kind = PRODUCER_KEY, .producer = key->key.producer, .count = 1};
     key->stored = (struct stored_request){
-        .first = step->id, .count = 1, .number = number.number, .time_ms = number.time_ms};
+        .first = step->id,
+        .count = 1,
+        .is_timer = step->step.kind == PART_TIMER,
+        .number = number.number,
+        .time_ms = number.time_ms,
+    };
     row_cache_pin(&leader->cache, key, step->id.counter);
     add_events(leader, step, event, 1, number, &origin);
 }

@@ -249,6 +249,15 @@ static int judge_request(struct leader *leader, struct round_draft *round,
     if (!leader_rows_are_known(leader, request)) {
         return request->error != 0 ? 0 : MUST_WAIT;
     }
+    if (request->older_row && request->older_row->key.kind == CACHED_TIMER) {
+        if (!leader_timers_judge_key(leader, request)) {
+            return MUST_WAIT;
+        }
+        if (request->error != 0) {
+            request_move(leader, request, &round->requests);
+            return 0;
+        }
+    }
     if (request->steps_count > 0) {
         return steps_are_transaction(request->steps) ? judge_transaction(leader, round, request)
                                                      : judge_steps(leader, round, request);

@@ -12,6 +12,7 @@
 #include "proto/model/events/event.h"
 #include "proto/model/numbered/step.h"
 #include "server/numbered/leader_state.h"
+#include "storage/timer_key.h"
 
 enum {
     CATCH_UP_CHUNKS_MAX = 1024,       // the indexer needs milliseconds for so many
@@ -162,10 +163,28 @@ static struct cached_row *get_sequence(struct leader *leader, const struct cache
     return row_cache_get(&leader->cache, &key);
 }
 
+static bool lacks_timer_of_key(const struct leader_request *request)
+{
+    return request->producer_row->stored.is_timer && !request->older_row &&
+           !leader_timers_are_set_by(request);
+}
+
 // Takes the rows that describe the first attempt of a repeated request: that of its sequence, or
-// those of its timers. Fails the request if there is no memory.
+// those of its timers. A request that sets no timer takes the row of the timer that holds its key.
+// Fails the request if there is no memory.
 static void hold_older_row(struct leader *leader, struct leader_request *request)
 {
+    if (lacks_timer_of_key(request)) {
+        request->older_row =
+            leader_timers_get_row(leader, request->name, request->producer_row->stored.first);
+        if (!request->older_row) {
+            request_fail_for_memory(leader, request);
+            return;
+        }
+        if (!request->has_timers) {
+            return;
+        }
+    }
     if (request->has_timers) {
         if (leader_timers_hold_repeated(leader, request) != 0) {
             request_fail_for_memory(leader, request);
@@ -184,6 +203,9 @@ static bool lacks_older(const struct leader_request *request)
     const struct cached_row *row = request->producer_row;
     if (!row || row->state != CACHED_KNOWN) {
         return false;
+    }
+    if (lacks_timer_of_key(request)) {
+        return true;
     }
     return request->has_timers
                ? !request->seeks_timers && !event_id_is_none(row->stored.first)
@@ -447,8 +469,9 @@ static struct stored_request stored_of(const struct row *row)
     return (struct stored_request){
         .first = {.counter = row->id.counter - (row->count - 1), .actor = row->id.actor},
         .count = row->count,
+        .is_timer = row_is_timer_key(row),
         .number = row->number > 0 ? row->number - (row->count - 1) : 0,
-        .time_ms = row->time_ms,
+        .time_ms = row->number > 0 ? row->time_ms : 0,
         .epoch = row->epoch,
         .sequence = row->sequence,
     };

@@ -271,6 +271,13 @@ int leader_steps_apply(struct leader *leader, struct leader_request *request) MU
 struct cached_row *leader_timers_get_row(struct leader *leader, struct bytes target,
                                          struct event_id id);
 
+// Whether a request that holds its rows has a PART_TIMER.
+bool leader_timers_are_set_by(const struct leader_request *request);
+
+// Takes a request whose `older_row` is the timer that holds its key. Sets the error WIRE_EXISTS if
+// that timer is cancelled. Returns false if the request must wait for a read.
+bool leader_timers_judge_key(struct leader *leader, struct leader_request *request);
+
 // Takes a request that `has_timers`, and whose key is known to be stored. Sets `seeks_timers`, and
 // gives each PART_TIMER the row of its first timer in that attempt. After ERR_MEMORY the request
 // must fail.

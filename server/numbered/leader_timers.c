@@ -42,6 +42,16 @@ struct cached_row *leader_timers_get_row(struct leader *leader, struct bytes tar
     return row_cache_get(&leader->cache, &key);
 }
 
+bool leader_timers_are_set_by(const struct leader_request *request)
+{
+    for (uint32_t i = 0; i < request->steps_count; i++) {
+        if (request->plan[i].step.kind == PART_TIMER) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // A repeat stores nothing, so its timers no longer need the versions of their targets.
 int leader_timers_hold_repeated(struct leader *leader, struct leader_request *request)
 {
@@ -73,9 +83,8 @@ static uint64_t earliest_due_ms(const struct leader *leader)
 
 // Another node may show a timer before this node's log holds it. Returns false if the lookup came
 // too early, and repeats it as soon as the log has the timer.
-static bool has_sought_far_enough(struct leader *leader, const struct leader_step *step)
+static bool has_sought_far_enough(struct leader *leader, struct cached_row *row)
 {
-    struct cached_row *row = step->row;
     const struct event_id id = event_id_decode_key(row->key.producer.data);
     if (row->state != CACHED_KNOWN) {
         return false;
@@ -177,7 +186,7 @@ static bool judge_repeat(struct leader *leader, struct leader_request *request)
         } else {
             continue;
         }
-        is_known &= has_sought_far_enough(leader, step);
+        is_known &= has_sought_far_enough(leader, step->row);
         step_result_encode(&result, request->results + (size_t)i * STEP_RESULT_LENGTH);
     }
     return is_known;
@@ -206,7 +215,7 @@ bool leader_timers_judge(struct leader *leader, struct leader_request *request)
             step->result.time_ms = later_of(requested_ms(part, clocks), earliest_ms);
             step->result.number = remarks_on(part, step->result.time_ms, clocks);
         } else if (part->kind == PART_CANCEL) {
-            is_known &= has_sought_far_enough(leader, step);
+            is_known &= has_sought_far_enough(leader, step->row);
             judge_cancel(leader, step);
         }
     }
@@ -282,6 +291,27 @@ void leader_timers_refuse_reused_key(struct leader_request *request)
     }
     request->error = WIRE_EXISTS;
     request->verdict = (struct produce_verdict){0};
+}
+
+// The request sets no timer, so it is not a repeat of the request that set this one.
+bool leader_timers_judge_key(struct leader *leader, struct leader_request *request)
+{
+    struct cached_row *row = request->older_row;
+    assert(row->key.kind == CACHED_TIMER && !leader_timers_are_set_by(request));
+    if (!has_sought_far_enough(leader, row)) {
+        return false;
+    }
+    if (row->timer.is_cancelled) {
+        char id[EVENT_ID_TEXT_LENGTH + 1];
+        event_id_format(request->producer_row->stored.first, id);
+        reason_set(&request->reason, 0,
+                   "nothing was stored: the key belongs to timer %s, which was cancelled; use a "
+                   "new key",
+                   id);
+        request->error = WIRE_EXISTS;
+        request->verdict = (struct produce_verdict){0};
+    }
+    return true;
 }
 
 size_t leader_timers_room(const struct leader_request *request)

@@ -14,6 +14,7 @@
 #include "storage/index/calendar.h"
 #include "storage/index/row_tail.h"
 #include "storage/numbered_names.h"
+#include "storage/timer_key.h"
 
 static const struct bytes NEWEST_ROW_KEY = {.data = (const uint8_t *)"newest row", .length = 10};
 
@@ -277,7 +278,7 @@ static int add_system_event(struct index *index, const struct chunk_header *head
     }
     struct event_origin origin;
     if (err == 0 && event_origin_of(event, &origin)) {
-        err = add_request(index, target, &origin, (struct row){.id = id});
+        err = add_request(index, target, &origin, timer_key_row(id));
     }
     return err;
 }

@@ -80,7 +80,7 @@ TABLE = {
     "storage/disk": BASE,
     "storage/index": MODEL
     + ["storage/disk/disk.h", "storage/store.h", "storage/row_lookup.h"]
-    + ["storage/numbered_names.h"],
+    + ["storage/numbered_names.h", "storage/timer_key.h"],
     "replication": MODEL,
     "server/config": BASE + ["proto/yaml/"],
     "server/log": BASE + OS + ["server/session/node_env.h"],  # it implements the seam's log
@@ -117,7 +117,7 @@ TABLE = {
     + ["proto/text/json_members.h", "proto/text/parse.h"]  # the positions of incoming links
     + ["replication/replica.h", "replication/fitness.h"],  # for the links that the cluster passes
     "server/numbered": MODEL
-    + ["storage/store.h", "storage/row_lookup.h", "storage/timers_query.h"]
+    + ["storage/store.h", "storage/row_lookup.h", "storage/timer_key.h", "storage/timers_query.h"]
     + ["replication/backlog_watch.h", "replication/series_status.h", "server/session/"],
     "server/retention": MODEL
     + ["storage/store.h", "storage/removal/expired.h", "replication/replica.h", "server/session/"]

@@ -126,6 +126,26 @@ def the_key_of_a_cancelled_timer_is_a_conflict(folder: str) -> None:
 
 
 @test
+def an_ordinary_event_under_the_key_of_a_cancelled_timer_is_a_conflict(folder: str) -> None:
+    server = Server(folder)
+    command = ("produce", "-n", "/a", "-d", "x", "--key")
+    (timer,) = server.weir(*command, "k", *LATER).lines
+    (other,) = server.weir(*command, "waits", *LATER).lines
+    server.weir("timers", "cancel", timer)
+    event = {"namespace": "/a", "events": [{"data": "y"}]}
+    for _ in range(2):
+        for options in ((), ("--quiet",), ("--expect", "0")):
+            said = server.weir(*command, "k", *options, status=CONFLICT).stderr
+            expect_words(said, timer, "was cancelled", "new key")
+        for parts in ([event, event], [event, {"namespace": "/a", "cancel": other}]):
+            said = transact(server, parts, "--key", "k", status=CONFLICT).stderr
+            expect_words(said, timer, "was cancelled", "new key")
+        expect_equal(server.weir(*command, "waits", *JSON).json_lines()[0]["repeated"], True)
+        server.restart()
+    expect_equal([each["id"] for each in listed(server)], [other])
+
+
+@test
 def a_repeated_transaction_prints_its_timers(folder: str) -> None:
     server = Server(folder)
     event = {"namespace": "/a", "events": [{"data": "x"}]}

@@ -166,6 +166,8 @@ def the_key_of_a_cancelled_timer_is_a_conflict(folder):
         problem = ask(server, "POST", "/events/a?delay=2h", "y", headers=KEY, status=409).json()
         expect_equal(problem["type"], "urn:weir:exists")
         expect_words(problem["detail"], "was cancelled", "new key")
+        problem = ask(server, "POST", "/events/a", "y", headers=KEY, status=409).json()
+        expect_equal(problem["type"], "urn:weir:exists")
         server.restart()
     expect_equal(waiting(server), [])
 

@@ -28,6 +28,17 @@ from timer_tools import (
 
 
 @test
+def any_node_refuses_an_event_under_the_key_of_a_cancelled_timer(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        command = ("produce", "-n", "/a", "-d", "x", "--key", "k", "--timeout", "60s")
+        (timer,) = cluster[1].weir(*command, "--delay", "1h", seconds=70).lines
+        cluster[2].weir("timers", "cancel", timer)
+        for node in cluster.nodes.values():
+            said = node.weir(*command, status=10).stderr
+            expect(timer in said, "the cancelled timer is not named", said)
+
+
+@test
 def any_node_cancels_at_once_while_there_is_a_majority(folder):
     with Cluster(folder, 3) as cluster:
         (kept,) = (

@@ -356,6 +356,43 @@ START_TEST(the_key_of_a_timer_is_a_conflict_for_its_cancel_and_for_its_replaceme
 }
 END_TEST
 
+START_TEST(an_ordinary_event_is_a_conflict_only_if_the_timer_of_its_key_is_cancelled)
+{
+    const struct step timer = timer_at("/a", 2000);
+    const struct step plain = {PART_PLAIN, bytes_of_text("/a"), .count = 1};
+    for (unsigned is_cancelled = 0; is_cancelled < 2; is_cancelled++) {
+        struct leader_fixture *fixture = begin();
+        struct transaction first;
+        struct transaction together;
+        submit(fixture, &first, "key", &timer, 1);
+        submit(fixture, &together, "key", &plain, 1);
+        fixture_settle(fixture);
+        ck_assert(together.is_done && together.request.verdict.outcome == OUTCOME_REPEATED);
+        if (is_cancelled) {
+            ck_assert(cancel(fixture, cancel_of(first.request.verdict.first)));
+        }
+        ck_assert_int_eq(error_of_keyed(fixture, &plain, 1), is_cancelled ? WIRE_EXISTS : 0);
+        pass_time(fixture, 3000);
+        ck_assert_int_eq(error_of_keyed(fixture, &plain, 1), is_cancelled ? WIRE_EXISTS : 0);
+        fixture_free(fixture);
+    }
+}
+END_TEST
+
+START_TEST(the_repeat_of_an_ordinary_event_needs_no_lookup)
+{
+    struct leader_fixture *fixture = begin();
+    const struct step plain = {PART_PLAIN, bytes_of_text("/a"), .count = 1};
+    struct transaction first;
+    submit(fixture, &first, "key", &plain, 1);
+    fixture_settle(fixture);
+    const uint32_t lookups_count = fixture->lookups_count;
+    ck_assert_int_eq(error_of_keyed(fixture, &plain, 1), 0);
+    ck_assert_uint_eq(fixture->lookups_count, lookups_count);
+    fixture_free(fixture);
+}
+END_TEST
+
 START_TEST(a_raise_of_over_a_minute_and_a_doubted_clock_are_remarked)
 {
     struct leader_fixture *fixture = begin();
@@ -665,6 +702,8 @@ int main(void)
     suite_add(suite, a_repeat_gets_the_first_timer_and_the_outcomes_of_its_cancels);
     suite_add(suite, a_repeat_finds_its_timer_also_if_both_attempts_arrive_together);
     suite_add(suite, the_key_of_a_timer_is_a_conflict_for_its_cancel_and_for_its_replacement);
+    suite_add(suite, an_ordinary_event_is_a_conflict_only_if_the_timer_of_its_key_is_cancelled);
+    suite_add(suite, the_repeat_of_an_ordinary_event_needs_no_lookup);
     suite_add(suite, a_raise_of_over_a_minute_and_a_doubted_clock_are_remarked);
     suite_add(suite, a_timer_is_never_set_below_the_running_cycle_or_the_position);
     suite_add(suite, a_cycle_waits_until_the_log_holds_the_newest_timer);
