@@ -154,7 +154,7 @@ def delay_result(listener: socket.socket, node: Server) -> None:
 def a_reply_may_arrive_before_the_id_of_its_request(folder: str) -> None:
     node = Server(folder)
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        for _ in range(2):  # the check of the rights has its own connection
+        for _ in range(3):  # the checks of rights and policies have their own connections
             threading.Thread(target=delay_result, args=(listener, node), daemon=True).start()
         site = Site(node, "-p", str(listener.getsockname()[1]))
         response = site.response_to("early", "status=202")

@@ -130,7 +130,7 @@ def amqps_is_refused_if_the_library_has_another_openssl(folder: str) -> None:
 def a_policy_names_the_positions_of_connectors(folder: str) -> None:
     node = Server(folder)
     node.produce("/.links/connect/orders", "a position")
-    for pattern, expected in ("**", {"count": 1, "at_least": False}), ("/**", None):
+    for pattern, expected in ("/.links/**", {"count": 1, "at_least": False}), ("**", None):
         result = node.weir("retention", "set", pattern, "--age", "1d", "--dry-run", "-o", "json")
         expect_equal(result.json_lines()[0]["connectors"], expected, pattern)
 
