@@ -164,6 +164,7 @@ struct read_rows {
     uint32_t lookups_count;      // may be 0
     struct timers_query *timers; // the submitter's (timers_query.h); may be NULL
     bool is_local;               // the lookups are of local keys, whose rows come from plain chunks
+    bool may_be_cached;          // no decision depends on the answers: see read/read_newest.h
     uint64_t ordinal_min;
     uint64_t ordinal; // result
 };
@@ -267,6 +268,7 @@ struct read {
     void *state;               // open iterators; see read_park
     struct waypoint *waypoint; // the progress that outlasts read_park
     uint64_t sweep_writes;     // their number when the last step ran
+    uint64_t upper_ordinal;    // `upper` has exactly the chunks up to this ordinal; 0: not known
     uint32_t steps_count;      // since read_init or the last step that was done
 
     enum read_kind kind;

@@ -41,7 +41,7 @@ struct store_config {
     uint64_t recent_bytes_max; // the cache of recent blocks
     uint64_t index_bytes_max;  // memory of the indexer
     uint64_t latest_bytes_max; // of all `struct latest` and the cached streams; 0: 16 MiB
-    size_t quick_load_bytes_max; // of a cached stream that store_try_read answers; 0: none
+    size_t quick_load_bytes_max; // of the cached events that store_try_read answers; 0: none
     uint64_t index_stale_min;    // fewer swept events cause no rebuild of the index; 0: the default
     uint64_t list_bytes_max;     // of the lists of expired namespaces in one folder; 0: the default
     size_t held_back_bytes_max;  // beyond it, events become visible in larger steps; 0: 1 MiB
@@ -393,9 +393,13 @@ bool store_find_shown(struct store_port *port, uint64_t ordinal, struct shown_ch
 // Submits a step; goes to a reader thread.
 void store_read(struct store_port *port, struct read *read);
 
-// Runs a step in the port's own thread if it is a small load that the cache of streams can answer
-// from memory. It then completes like any other. Returns false if it needs store_read.
+// Runs a step in the port's own thread if the cache of streams can answer it from memory. It then
+// completes like any other. Returns false if it needs store_read.
 bool store_try_read(struct store_port *port, struct read *read);
+
+// The same for a step about the newest event of a name, with a view that does not report. The step
+// is complete on return, and store_port_take_read does not return it.
+bool store_read_at_once(struct store_port *port, struct read *read);
 
 // As store_read for a READ_ROWS, but runs the step in the calling thread, which may be any thread.
 // The read completes like any other: later, if it must wait for the indexer.
