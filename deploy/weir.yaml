@@ -191,6 +191,10 @@ read_threads: auto
 # [WEIR_COMPRESSION]
 compression: lz4
 
+# Attributes that the index leaves out, at most 16. A * at the end stands for any rest. A read by
+# such an attribute scans the log. [WEIR_UNINDEXED_ATTRIBUTES, separated by commas]
+unindexed_attributes: []
+
 # The maximum size of one event's data, in bytes: 1 to 67108864. [WEIR_MAX_EVENT_BYTES]
 max_event_bytes: 1048576
 

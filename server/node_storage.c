@@ -550,6 +550,10 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
         return err;
     }
     struct disk_budget room = divide_disk(storage, config, budget);
+    const char *unindexed[CONFIG_UNINDEXED_MAX + 1] = {0};
+    for (unsigned i = 0; i < config->unindexed_attributes_count; i++) {
+        unindexed[i] = config->unindexed_attributes[i];
+    }
     struct store_config store_config = {
         .actor = storage->identity.actor,
         .compress = config->compression == CONFIG_COMPRESSION_LZ4,
@@ -571,6 +575,7 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
         .seed = seed,
         .run = storage->identity.run,
         .is_copy = storage->is_restored,
+        .unindexed_attributes = unindexed,
         .warn = warn_of_index,
         .warn_context = logger,
         .now_ms = wall_ms(),

@@ -54,6 +54,9 @@ struct store_config {
     uint64_t run;             // of the node's identity; it shows whether the last run kept tags
     bool is_copy;             // the directory was put here since the last run
     uint32_t lanes_max;       // of each kind in the table of tags; 0: the default
+    // Keys of attributes that the index leaves out; a `*` at the end stands for any rest. The list
+    // ends with NULL, may be NULL, and is read only by store_open.
+    const char *const *unindexed_attributes;
     // Told when the index is built again, and why; NULL: nobody. Called by the indexing thread.
     void (*warn)(void *context, const char *text);
     void *warn_context;

@@ -133,8 +133,23 @@ static int check_name(const char *text, struct reason *reason)
                       text);
 }
 
+static int check_attribute_key(const char *text, struct reason *reason)
+{
+    const size_t length = strlen(text);
+    if (length > 0 && length <= UINT8_MAX && strcspn(text, "*") >= length - 1) {
+        return 0;
+    }
+    return reason_set(reason, ERR_INVALID,
+                      "unindexed_attributes: '%.100s' must have 1 to 255 bytes, and * only at "
+                      "its end",
+                      text);
+}
+
 static int check_item(const char *text, enum config_key key, struct reason *reason)
 {
+    if (key == CONFIG_UNINDEXED_ATTRIBUTES) {
+        return check_attribute_key(text, reason);
+    }
     return key == CONFIG_HTTP_ORIGINS ? check_origin(text, reason)
            : key == CONFIG_HTTP_NAMES ? check_name(text, reason)
                                       : check_address(text, key, reason);
@@ -168,9 +183,10 @@ static int add_item(struct config *config, enum config_key key, bool is_kept, bo
     if (*count == CONFIG_SETTINGS[key].max) {
         return reason_set(reason, ERR_LIMIT, "%s: more than %u %s", CONFIG_SETTINGS[key].name,
                           *count,
-                          key == CONFIG_HTTP_ORIGINS ? "origins"
-                          : key == CONFIG_HTTP_NAMES ? "names"
-                                                     : "addresses");
+                          key == CONFIG_HTTP_ORIGINS           ? "origins"
+                          : key == CONFIG_HTTP_NAMES           ? "names"
+                          : key == CONFIG_UNINDEXED_ATTRIBUTES ? "keys"
+                                                               : "addresses");
     }
     memcpy(item_of(config, key, *count), text, strlen(text) + 1);
     (*count)++;

@@ -18,6 +18,7 @@ enum {
     CONFIG_ADDRESS_BYTES_MAX = 263, // a host name, a colon, a port, brackets
     CONFIG_LISTEN_MAX = 16,
     CONFIG_HTTP_NAMES_MAX = 16,
+    CONFIG_UNINDEXED_MAX = 16,
     CONFIG_SECRET_BYTES_MIN = 16,
     CONFIG_SECRET_BYTES_MAX = 1024,
     CONFIG_LOG_PARTS_MAX = 16,
@@ -63,6 +64,7 @@ enum config_key {
     CONFIG_IO_THREADS,
     CONFIG_READ_THREADS,
     CONFIG_COMPRESSION,
+    CONFIG_UNINDEXED_ATTRIBUTES,
     CONFIG_MAX_EVENT_BYTES,
     CONFIG_AFTER_TIMEOUT_MS,
     CONFIG_DEFAULT_REPLICAS,
@@ -145,6 +147,8 @@ struct config {
     uint64_t io_threads;      // or CONFIG_AUTO
     uint64_t read_threads;    // or CONFIG_AUTO
     uint64_t compression;     // enum config_compression
+    char unindexed_attributes[CONFIG_UNINDEXED_MAX][CONFIG_ADDRESS_BYTES_MAX + 1];
+    unsigned unindexed_attributes_count;
     uint64_t max_event_bytes;
     uint64_t after_timeout_ms;
     uint64_t default_replicas;

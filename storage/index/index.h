@@ -139,7 +139,14 @@ struct index_scan {
     uint32_t step_hits; // the caller opens its cursor again after so many; 0: never
     bool is_ruled_out;  // the caller has chosen the index before, so costs are not compared
     struct index_selection *selection; // of a caller that works in short steps, or NULL
+    // A caller that gives `upper` may get a cursor over the hits of an attribute between these
+    // bounds. A caller that reads backward gives no `lower`.
+    const struct version_vector *lower;
+    const struct version_vector *upper;
 };
+
+// Whether the filter, which may be NULL, selects names or has conditions on attributes.
+bool index_may_serve(const struct filter *filter);
 
 // Opens a cursor over the hits of a filter, in order of chunk keys (first, actor).
 // *watermark_out: exactly the events that this cursor can see. 0, INDEX_SCAN (many namespaces
@@ -149,6 +156,9 @@ int index_cursor_open(struct index *index, const struct filter *filter, struct i
                       struct index_cursor **cursor_out,
                       struct version_vector *watermark_out) MUST_CHECK;
 void index_cursor_close(struct index_cursor *cursor); // NULL is fine
+
+// Whether the names of all its hits match. If not, the caller must match each event.
+bool index_cursor_matches_names(const struct index_cursor *cursor);
 
 // Moves to the first hit with key >= (first, 0), or to the last with key <= (first, 65535).
 int index_cursor_seek(struct index_cursor *cursor, uint64_t first) MUST_CHECK; // then next

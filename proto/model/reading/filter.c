@@ -501,6 +501,13 @@ const struct attribute_match *filter_attributes(const struct filter *filter, uin
     return filter->attributes;
 }
 
+const struct attribute_match *filter_attribute_matches(const struct filter *filter,
+                                                       uint32_t *count_out)
+{
+    *count_out = filter->attributes_count;
+    return filter->attributes;
+}
+
 const struct rights_list *filter_within(const struct filter *filter)
 {
     return filter->rights ? &filter->rights->consume : NULL;

@@ -62,6 +62,10 @@ bool filter_accepts(const struct filter *filter, const struct event *event);
 // long as the filter.
 const struct attribute_match *filter_attributes(const struct filter *filter, uint32_t *count_out);
 
+// Returns those attributes, followed by the alternatives, which are sorted by name.
+const struct attribute_match *filter_attribute_matches(const struct filter *filter,
+                                                       uint32_t *count_out);
+
 // Whether every name (but the system's) matches.
 bool filter_is_every_name(const struct filter *filter);
 

@@ -78,6 +78,9 @@ START_TEST(what_browsers_never_send_is_no_origin)
                  TEXTS[i]);
         check_file(text, expected);
     }
+    check_file("unindexed_attributes: ['a*b']\n",
+               "weir.yaml:1:24: unindexed_attributes: 'a*b' must have 1 to 255 bytes, and * only "
+               "at its end");
     check_file("http_names: ['a.example:3000']\n",
                "weir.yaml:1:14: http_names: 'a.example:3000' is not a host name without a port");
 }
