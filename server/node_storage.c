@@ -523,6 +523,18 @@ static uint64_t wall_ms(void)
     return now.tv_sec < 0 ? 0 : (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 }
 
+struct key_list {
+    const char *keys[CONFIG_UNINDEXED_MAX + 1];
+};
+
+static const char *const *list_unindexed(const struct config *config, struct key_list *list)
+{
+    for (unsigned i = 0; i < config->unindexed_attributes_count; i++) {
+        list->keys[i] = config->unindexed_attributes[i];
+    }
+    return list->keys;
+}
+
 int node_storage_open(struct node_storage *storage, const struct config *config,
                       const struct memory_budget *budget, uint64_t seed, struct logger *logger,
                       struct reason *reason)
@@ -550,10 +562,6 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
         return err;
     }
     struct disk_budget room = divide_disk(storage, config, budget);
-    const char *unindexed[CONFIG_UNINDEXED_MAX + 1] = {0};
-    for (unsigned i = 0; i < config->unindexed_attributes_count; i++) {
-        unindexed[i] = config->unindexed_attributes[i];
-    }
     struct store_config store_config = {
         .actor = storage->identity.actor,
         .compress = config->compression == CONFIG_COMPRESSION_LZ4,
@@ -575,7 +583,7 @@ int node_storage_open(struct node_storage *storage, const struct config *config,
         .seed = seed,
         .run = storage->identity.run,
         .is_copy = storage->is_restored,
-        .unindexed_attributes = unindexed,
+        .unindexed_attributes = list_unindexed(config, &(struct key_list){{0}}),
         .warn = warn_of_index,
         .warn_context = logger,
         .now_ms = wall_ms(),
