@@ -1,5 +1,7 @@
 // Lets plain produces of single events share requests. Each node has a few slots, and a slot holds
-// one attempt. A produce that finds none free waits, and the next free slot takes all that wait.
+// one attempt. A produce goes alone only if all slots are free. Otherwise it joins a queue, and the
+// next free slot takes all that wait. Callers that one answer has woken must not fill the slots
+// singly, or the rest of them would wait for a second round trip.
 //
 // If the first attempt at a shared request has certainly stored nothing, its callers go on singly,
 // so each gets its own outcome. But if the node was busy, they pause and share again. A request
@@ -60,7 +62,7 @@ export class Sharing {
     const nodes = this.#nodes;
     call.signal?.throwIfAborted();
     const url = nodes.choose();
-    if (this.#queue.size === 0 && this.#hasSlot(url)) {
+    if (this.#queue.size === 0 && !this.#slots.get(url)) {
       const free = this.#occupy(url);
       return nodes.call(target, { onFailure: free, ...call }).finally(free);
     }

@@ -835,6 +835,17 @@ const checks = {
     assert.equal(new Set(ids.map(({ cursor }) => cursor)).size, 1);
   },
 
+  async a_burst_of_produces_needs_two_requests() {
+    const realFetch = fetch, counts = [];
+    await weir.produce("/first");
+    globalThis.fetch = (target, init) => {
+      counts.push(init.body.filter((byte) => byte === 10).length);
+      return realFetch(target, init);
+    };
+    await Promise.all(numbers(50).map((text) => weir.produce("/a", text)));
+    assert.deepEqual(counts, [1, 49]);
+  },
+
   async a_busy_node_gets_shared_requests_again_and_its_refusal_is_named() {
     console.warn = () => {};
     const realFetch = fetch, problem = { type: "urn:weir:busy", detail: "it has its maximum" };
