@@ -39,5 +39,11 @@ def choose(named: str | None = None, *test_targets: str) -> str:
     return folder
 
 
+def label(version: str) -> str:
+    """Between releases, the programs still report the version of the last release."""
+    with open(os.path.join(ROOT, "CHANGELOG.md"), encoding="utf-8") as changes:
+        return f"{version} with unreleased changes" if "## Unreleased\n" in changes else version
+
+
 if __name__ == "__main__":
     print(build())
