@@ -185,6 +185,7 @@ node_sources = files(
   'durable/holder_takes.c',
   'durable/holders.c',
   'durable/incoming_links.c',
+  'durable/lag_segments.c',
   'durable/lease_calls.c',
   'durable/lease_job.c',
   'durable/peer_forwards.c',

@@ -59,6 +59,7 @@ void durable_free(struct durable *durable)
     subscription_fold_free(durable->fold);
     subscription_fold_free(durable->next_fold);
     kept_notice_deinit(&durable->gone);
+    lag_segments_deinit(&durable->lag_segments);
     follower_deinit(&durable->follower);
     free(durable);
 }

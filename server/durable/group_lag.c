@@ -1,6 +1,10 @@
 // How far a durable subscription is behind, in events. Counters have gaps, and most events may be
 // of no interest to it: so what its position does not cover is read, by the store's reader threads
 // in steps, and counted where it matches. Nothing is read where it has passed everything.
+//
+// Each step leaves a segment with its number of events (lag_segments.h). The next count reads only
+// the events outside these segments, and the segments that are partly done or may have lost events
+// to a removal. Reports of removals, for a notice and for the segments, precede the events.
 
 #include <assert.h>
 #include <stdlib.h>
@@ -9,6 +13,14 @@
 #include "proto/model/subscriptions/checkpoint_tail.h"
 #include "proto/model/subscriptions/parked_event.h"
 #include "server/durable/groups_state.h"
+
+enum {
+    SEGMENTS_MAX = 256,            // of one subscription
+    SEGMENTS_BYTES_MAX = 16 * MIB, // of all, unless that leaves fewer than two for each
+};
+
+// The kinds of read, in their order.
+enum lag_phase { PHASE_NOTICE, PHASE_REMOVALS, PHASE_SEGMENTS, PHASE_PLAIN };
 
 struct lag_count {
     struct list_node link; // of the groups'; alone: it is answered
@@ -23,6 +35,14 @@ struct lag_count {
     groups_counted *counted;
     void *context;
     struct read read;
+    enum lag_phase phase;
+    struct filter *filter;       // the subscription's
+    struct version_vector upper; // the events to count
+    struct lag_segments old;     // of the last count
+    uint32_t old_next;           // the first of these that this count has not passed
+    struct position removed;     // includes the events of `old` that are removed by now
+    struct lag_segments counts;  // of this count, which has got to their end
+    uint32_t segments_max;
     bool has_retries;                     // their copies are counted after the other events
     struct version_vector retries_cursor; // the copies up to here are counted already
     uint32_t name_length;
@@ -47,6 +67,11 @@ static void key_free(struct hash_node *node)
 static void count_free(struct lag_count *count)
 {
     read_deinit(&count->read);
+    filter_unref(count->filter);
+    version_vector_deinit(&count->upper);
+    lag_segments_deinit(&count->old);
+    position_deinit(&count->removed);
+    lag_segments_deinit(&count->counts);
     position_deinit(&count->done);
     position_deinit(&count->delayed);
     hash_table_deinit(&count->delayed_keys, key_free);
@@ -117,13 +142,24 @@ static void note_age(struct lag_count *count, enum block_kind kind, const struct
     bounds->ready_ms = earlier_ms(bounds->ready_ms, ms);
 }
 
-static void count_block(struct lag_count *count, const struct block *block)
+// All events of a step, done or not.
+struct step_total {
+    uint64_t events;
+    uint64_t oldest_ms;
+    struct event_id last;
+};
+
+static void count_block(struct lag_count *count, const struct block *block,
+                        struct step_total *total)
 {
     struct bytes rest = block_bytes(block);
     while (rest.length > 0) {
         struct block_run run;
         block_run_next(block->kind, &rest, &run);
         uint64_t last = run.first + run.count - 1;
+        total->events += run.count;
+        total->oldest_ms = earlier_ms(total->oldest_ms, run.timestamp_ms);
+        total->last = (struct event_id){.counter = last, .actor = run.actor};
         for (uint64_t at = run.first; at <= last;) {
             bool is_done;
             uint64_t alike = position_run(&count->done, run.actor, at, last, &is_done);
@@ -141,60 +177,232 @@ static void keep_report(struct lag_count *count)
 {
     struct durable *durable =
         durable_find(count->groups, bytes_of(count->name, count->name_length));
-    if (durable) {
+    if (durable && count->read.gone.names.length > 0) {
         durable_keep_report(durable, &count->read.gone);
     }
 }
 
-// Every retry copy in the log is open, whatever the position says. ERR_MEMORY.
-static int begin_retries(struct lag_count *count)
+// --- Reads -------------------------------------------------------------------------------------
+
+// The functions that begin a read return 0, this, or ERR_MEMORY.
+enum { NOTHING_TO_READ = 1 };
+
+static const struct version_vector *counted_end(const struct lag_count *count)
+{
+    return lag_segments_bound(&count->counts, count->counts.count);
+}
+
+// Takes the reference to the filter.
+static int begin_read(struct lag_count *count, enum lag_phase phase, struct filter *filter,
+                      const struct version_vector *lower, const struct version_vector *upper)
 {
     struct read *read = &count->read;
-    struct copies_namespace room;
-    const struct filter_entry entry =
-        copies_namespace(RETRY_NAMESPACE, bytes_of(count->name, count->name_length), &room);
-    count->has_retries = false;
-    position_clear(&count->done);
+    count->phase = phase;
     read_deinit(read);
     read_init(read, READ_CANONICAL);
     read->bytes_max = BLOCK_BYTES_MAX;
-    if (filter_new(&entry, 1, &read->filter, &read->reason) ||
-        version_vector_copy(&read->lower, &count->retries_cursor) ||
-        version_vector_copy(&read->upper, store_port_served(count->groups->service->port))) {
+    read->filter = filter;
+    int err = version_vector_copy(&read->lower, lower);
+    return err ? err : version_vector_copy(&read->upper, upper);
+}
+
+static int begin_own_read(struct lag_count *count, enum lag_phase phase,
+                          const struct version_vector *upper)
+{
+    return begin_read(count, phase, filter_ref(count->filter), counted_end(count), upper);
+}
+
+// Every retry copy in the log is open, whatever the position says.
+static int begin_retries(struct lag_count *count)
+{
+    if (!count->has_retries) {
+        return NOTHING_TO_READ;
+    }
+    struct copies_namespace room;
+    const struct filter_entry entry =
+        copies_namespace(RETRY_NAMESPACE, bytes_of(count->name, count->name_length), &room);
+    struct filter *filter;
+    position_clear(&count->done);
+    if (filter_new(&entry, 1, &filter, &count->read.reason)) {
         return ERR_MEMORY;
     }
-    return 0;
+    return begin_read(count, PHASE_PLAIN, filter, &count->retries_cursor,
+                      store_port_served(count->groups->service->port));
+}
+
+// Adds a segment that includes `end`. ERR_MEMORY.
+static int add_segment(struct lag_count *count, const struct version_vector *end, uint64_t events,
+                       uint64_t oldest_ms)
+{
+    struct version_vector merged = {0};
+    bool has_failed =
+        version_vector_copy(&merged, counted_end(count)) || version_vector_merge(&merged, end) ||
+        lag_segments_append(&count->counts, &merged, events, oldest_ms, count->segments_max);
+    version_vector_deinit(&merged);
+    return has_failed ? ERR_MEMORY : 0;
+}
+
+// Takes the count of an old segment, if that is enough. The count must have reached its beginning.
+static int reuse_segment(struct lag_count *count, uint32_t i)
+{
+    const struct lag_segment *segment = &count->old.items[i];
+    const struct position passed = {.vector = *counted_end(count)};
+    enum segment_overlap done = lag_segments_overlap(&count->old, i, &count->done);
+    if (segment->events > 0 &&
+        (done == OVERLAP_PARTIAL || lag_segments_overlap(&count->old, i, &passed) != OVERLAP_NONE ||
+         lag_segments_overlap(&count->old, i, &count->removed) != OVERLAP_NONE)) {
+        return 0;
+    }
+    struct lag_bounds *bounds = count->bounds;
+    if (bounds && done == OVERLAP_NONE) {
+        if (segment->oldest_ms < bounds->ready_ms && position_spans_count(&count->delayed) > 0) {
+            return 0; // only its events tell which of them are delayed
+        }
+        bounds->oldest_ms = earlier_ms(bounds->oldest_ms, segment->oldest_ms);
+        bounds->ready_ms = earlier_ms(bounds->ready_ms, segment->oldest_ms);
+    }
+    count->events += done == OVERLAP_NONE ? segment->events : 0;
+    return add_segment(count, &segment->end, segment->events, segment->oldest_ms);
+}
+
+// Passes old segments up to the next events that must be read.
+static int begin_segment(struct lag_count *count)
+{
+    for (; count->old_next < count->old.count; count->old_next++) {
+        const struct version_vector *begin = lag_segments_bound(&count->old, count->old_next);
+        if (!version_vector_includes(counted_end(count), begin)) {
+            return begin_own_read(count, PHASE_SEGMENTS, begin);
+        }
+        if (reuse_segment(count, count->old_next)) {
+            return ERR_MEMORY;
+        }
+    }
+    if (version_vector_includes(counted_end(count), &count->upper)) {
+        return begin_retries(count);
+    }
+    return begin_own_read(count, PHASE_SEGMENTS, &count->upper);
+}
+
+// Asks for a report of the removals and new holes since the last count.
+static int begin_removals(struct lag_count *count)
+{
+    const struct lag_segments *old = &count->old;
+    if (old->count == 0 || old->gone_serial == count->counts.gone_serial) {
+        return begin_segment(count);
+    }
+    int err = begin_own_read(count, PHASE_REMOVALS, lag_segments_bound(old, old->count));
+    count->read.view = (struct gone_view){.mode = VIEW_REPORTS_ONLY,
+                                          .told_serial = old->gone_serial,
+                                          .holes_before = HOLES_REPORTED,
+                                          .holes_serial = old->gone_serial};
+    return err;
+}
+
+static int begin_notice(struct lag_count *count, const struct durable *durable)
+{
+    if (count->bounds || count->counts.gone_serial == 0) {
+        return begin_removals(count);
+    }
+    struct gone_view *view = &count->read.view;
+    if (begin_own_read(count, PHASE_NOTICE, &count->upper) || durable_begin_view(durable, view)) {
+        return ERR_MEMORY;
+    }
+    view->mode = VIEW_REPORTS_ONLY;
+    return position_merge(&view->finished, &count->done);
+}
+
+// A read need not move a strand that has no matching events, but it has passed all before its last
+// event. ERR_MEMORY.
+static int end_segment(struct lag_count *count, const struct step_total *total)
+{
+    const struct read *read = &count->read;
+    struct version_vector end = {0};
+    int err = version_vector_copy(&end, read->done ? &read->upper : &read->lower);
+    if (err == 0 && total->events > 0) {
+        err = version_vector_merge_before(&end, &read->upper, total->last);
+    }
+    err = err ? err : add_segment(count, &end, total->events, total->oldest_ms);
+    version_vector_deinit(&end);
+    return err;
+}
+
+// Takes the results of a step, and prepares the next step or read.
+static int take_step(struct lag_count *count)
+{
+    struct read *read = &count->read;
+    struct step_total total = {.oldest_ms = UINT64_MAX};
+    if (read->block) {
+        count_block(count, read->block, &total);
+        block_unref(read->block);
+        read->block = NULL;
+    }
+    switch (count->phase) {
+    case PHASE_NOTICE:
+        keep_report(count);
+        return begin_removals(count);
+    case PHASE_REMOVALS:
+        return position_cover(&count->removed, &read->gone.up_to) ? ERR_MEMORY
+                                                                  : begin_segment(count);
+    case PHASE_SEGMENTS:
+        if (end_segment(count, &total)) {
+            return ERR_MEMORY;
+        }
+        return read->done ? begin_segment(count) : 0;
+    case PHASE_PLAIN:
+        break;
+    }
+    return read->done ? NOTHING_TO_READ : 0;
+}
+
+// A count that was cut short leaves its segments too, unless the old segments reach further. The
+// sweep drops superseded events of the system without a removal, so their counts are not kept.
+static void keep_segments(struct lag_count *count)
+{
+    struct durable *durable =
+        durable_find(count->groups, bytes_of(count->name, count->name_length));
+    if (!durable || !count->filter || filter_wants_system(count->filter) ||
+        !version_vector_includes(counted_end(count),
+                                 lag_segments_bound(&count->old, count->old.count))) {
+        return;
+    }
+    lag_segments_deinit(&durable->lag_segments);
+    durable->lag_segments = count->counts;
+    count->counts = (struct lag_segments){0};
+}
+
+// Submits the read that was begun, or ends the count.
+static void go_on(struct lag_count *count, int result)
+{
+    if (result == 0) {
+        service_read(count->groups->service, &count->read, READ_OF_LAG_COUNT);
+        return;
+    }
+    keep_segments(count);
+    answer(count, result == NOTHING_TO_READ ? 0 : result);
+    count_free(count);
 }
 
 void groups_lag_read(struct read *read)
 {
     struct lag_count *count = container_of(read, struct lag_count, read);
-    int err = read->result;
-    if (count->bounds) {
-        size_t length = read->block ? read->block->length : 0;
-        count->bounds->steps += length > LAG_STEP_BYTES ? (uint32_t)(length / LAG_STEP_BYTES) : 1;
-    }
-    if (err == 0 && read->block) {
-        count_block(count, read->block);
-    }
-    if (read->gone.names.length > 0 && !list_is_empty(&count->link)) {
-        keep_report(count);
-    }
-    block_unref(read->block);
-    read->block = NULL;
-    if (err == 0 && read->done && count->has_retries && !list_is_empty(&count->link)) {
-        err = begin_retries(count);
-    }
-    if (count->bounds && count->bounds->steps >= count->bounds->steps_max && !read->done) {
-        err = ERR_LIMIT;
-    }
-    if (err == 0 && !read->done && !list_is_empty(&count->link)) {
-        service_read(count->groups->service, read, READ_OF_LAG_COUNT);
+    if (list_is_empty(&count->link)) {
+        count_free(count);
         return;
     }
-    answer(count, err);
-    count_free(count);
+    struct lag_bounds *bounds = count->bounds;
+    if (bounds) {
+        size_t length = read->block ? read->block->length : 0;
+        bounds->steps += length > LAG_STEP_BYTES ? (uint32_t)(length / LAG_STEP_BYTES) : 1;
+    }
+    assert(read->result <= 0);
+    int result = read->result ? read->result : take_step(count);
+    if (result == 0 && bounds && bounds->steps >= bounds->steps_max) {
+        result = ERR_LIMIT;
+    }
+    go_on(count, result);
 }
+
+// --- Beginning a count -------------------------------------------------------------------------
 
 static int make_filter(const struct durable *durable, struct filter **filter_out)
 {
@@ -276,6 +484,7 @@ static struct lag_count *count_new(struct groups *groups, struct lag_bounds *bou
     count->bounds = bounds;
     count->counted = counted;
     count->context = context;
+    count->phase = PHASE_PLAIN;
     list_init(&count->link);
     list_append(&groups->lag_counts, &count->link);
     read_init(&count->read, READ_CANONICAL);
@@ -307,6 +516,35 @@ void durable_count_parked(struct durable *durable, const struct position *skippe
     service_read(service, &count->read, READ_OF_LAG_COUNT);
 }
 
+static uint32_t segments_max(const struct groups *groups, const struct version_vector *held)
+{
+    enum { SEGMENT_OVERHEAD_BYTES = 128 };
+    size_t bytes = SEGMENT_OVERHEAD_BYTES + held->count * sizeof *held->entries;
+    size_t share = SEGMENTS_BYTES_MAX / bytes / groups->durables_count;
+    return share < 2 ? 2 : share > SEGMENTS_MAX ? SEGMENTS_MAX : (uint32_t)share;
+}
+
+// The count begins at the lower bound of its first read. ERR_MEMORY.
+static int prepare_segments(struct lag_count *count, const struct durable *durable)
+{
+    const struct store_port *port = count->groups->service->port;
+    const struct version_vector *held = store_port_served(port);
+    const struct lag_segments *old = &durable->lag_segments;
+    count->segments_max = segments_max(count->groups, held);
+    count->counts.generation = subscription_fold_generation(durable->fold);
+    count->counts.gone_serial = store_port_gone_serial(port);
+    // A seal may have hidden events that were counted.
+    bool is_valid = event_id_compare(old->generation, count->counts.generation) == 0 &&
+                    version_vector_includes(held, lag_segments_bound(old, old->count));
+    if ((is_valid && lag_segments_copy(&count->old, old)) ||
+        version_vector_copy(&count->upper, held) ||
+        version_vector_copy(&count->counts.begin, &count->read.lower)) {
+        return ERR_MEMORY;
+    }
+    version_vector_cut(&count->counts.begin, held);
+    return make_filter(durable, &count->filter);
+}
+
 void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, groups_counted *counted,
                        void *context)
 {
@@ -319,7 +557,6 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     if (!count) {
         return;
     }
-    count->read.view.mode = bounds ? VIEW_NEWEST : VIEW_REPORTS;
     count->name_length = durable->name_length;
     memcpy(count->name, durable->name, durable->name_length);
     int err = prepare(count, durable);
@@ -330,23 +567,15 @@ void durable_count_lag(struct durable *durable, struct lag_bounds *bounds, group
     if (err == 0 && count->has_retries) {
         err = retries_copy_cursor(durable->hosting, &count->retries_cursor);
     }
-    if (err == 0 && !version_vector_includes(&count->read.lower, held)) {
-        bool has_failed = version_vector_copy(&count->read.upper, held) ||
-                          durable_begin_view(durable, &count->read.view) ||
-                          position_merge(&count->read.view.finished, &count->done);
-        err = has_failed ? ERR_MEMORY : 0;
-        err = err ? err : make_filter(durable, &count->read.filter);
-        if (err == 0) {
-            service_read(groups->service, &count->read, READ_OF_LAG_COUNT);
-            return;
-        }
+    if (err) {
+        go_on(count, err);
+    } else if (version_vector_includes(&count->read.lower, held)) {
+        lag_segments_deinit(&durable->lag_segments);
+        go_on(count, begin_retries(count));
+    } else {
+        err = prepare_segments(count, durable);
+        go_on(count, err ? err : begin_notice(count, durable));
     }
-    if (err == 0 && count->has_retries && (err = begin_retries(count)) == 0) {
-        service_read(groups->service, &count->read, READ_OF_LAG_COUNT);
-        return;
-    }
-    answer(count, err);
-    count_free(count);
 }
 
 static int prepare_unfinished(struct lag_count *count, const struct unfinished_query *query)

@@ -136,6 +136,7 @@ static void publish_filter(struct durable *durable)
 void durable_note_generation(struct durable *durable)
 {
     durable_reset_gone(durable);
+    lag_segments_deinit(&durable->lag_segments);
     durable_pin_key(durable);
     durable_sort_by_prefix(durable);
     follower_note_generation(durable);

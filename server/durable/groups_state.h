@@ -18,6 +18,7 @@
 #include "server/durable/followers.h"
 #include "server/durable/groups.h"
 #include "server/durable/incoming_links.h"
+#include "server/durable/lag_segments.h"
 #include "server/durable/progress.h"
 #include "server/durable/start_judge.h"
 #include "server/session/block_run.h"
@@ -137,6 +138,7 @@ struct durable {
     struct kept_notice gone;             // the last notice of removed events
     uint64_t told_serial;                // removals up to this serial need no further notice
     struct durable_metrics metrics;
+    struct lag_segments lag_segments; // of the last count of its lag
     struct follower follower;
     struct guarded_filter guarded;
     struct event_id passed_mark; // an active checkpoint of another node that is not waited for
