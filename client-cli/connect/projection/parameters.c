@@ -16,7 +16,7 @@
 #include "proto/text/json_scan.h"
 #include "proto/text/json_writer.h"
 
-enum { INDEX_DIGITS_MAX = 9, NUMBER_SIZE = 64 };
+enum { INDEX_DIGITS_MAX = 9, NUMBER_SIZE = 64, ITEMS_MAX = 512 };
 
 static const struct {
     const char *name;
@@ -122,10 +122,19 @@ int parameter_take(const char **rest, struct parameter *parameter_out, struct re
 
 // --- Values ---
 
+// A member or an element of `parent`.
+struct item {
+    const uint8_t *parent;
+    struct bytes name;
+    struct bytes value;
+};
+
 // The functions below return a value without data after they have written it to `texts`.
 struct filling {
     const struct weir_event *event;
-    struct bytes json; // the event's data, once it has been checked
+    struct bytes json;    // the event's data, once it has been checked
+    struct buffer *items; // of struct item, for the arrays and objects that were split; or NULL
+    size_t items_count;
     struct json_writer texts;
     struct reason *reason;
 };
@@ -264,6 +273,12 @@ static struct database_value attributes_value(struct filling *filling)
 
 static bool has_name(struct filling *filling, struct bytes quoted, struct bytes name)
 {
+    // An escape is longer than its text, and a first byte that is not a backslash stands for
+    // itself.
+    if (quoted.length - 2 < name.length ||
+        (name.length > 0 && quoted.data[1] != name.data[0] && quoted.data[1] != '\\')) {
+        return false;
+    }
     if (!memchr(quoted.data, '\\', quoted.length)) {
         return bytes_equal(bytes_of(quoted.data + 1, quoted.length - 2), name);
     }
@@ -277,6 +292,35 @@ static bool has_name(struct filling *filling, struct bytes quoted, struct bytes 
     return is_equal;
 }
 
+// Returns the first item of an array or object, which is scanned only once for all parameters.
+// NULL if it is empty, or if there is no room for its items.
+static const struct item *split(struct filling *filling, struct bytes json,
+                                const struct item **end_out)
+{
+    struct buffer *room = filling->items;
+    if (!room || buffer_reserve(room, ITEMS_MAX * sizeof(struct item)) != 0) {
+        return NULL;
+    }
+    struct item *list = (void *)room->data;
+    size_t first = 0;
+    while (first < filling->items_count && list[first].parent != json.data) {
+        first++;
+    }
+    size_t count = filling->items_count;
+    struct json_items items = json_items_begin(json);
+    struct item item = {.parent = json.data};
+    while (first == filling->items_count && json_items_next(&items, &item.name, &item.value)) {
+        if (count == ITEMS_MAX) {
+            filling->items = NULL;
+            return NULL;
+        }
+        list[count++] = item;
+    }
+    filling->items_count = count;
+    *end_out = list + count;
+    return first < count ? list + first : NULL;
+}
+
 // Returns a member or an element, or no data. The last of equal keys wins, as in most parsers.
 static struct bytes find_item(struct filling *filling, struct bytes json, struct bytes step)
 {
@@ -285,14 +329,19 @@ static struct bytes find_item(struct filling *filling, struct bytes json, struct
         return found;
     }
     struct json_items items = json_items_begin(json);
-    struct bytes name;
-    struct bytes value;
-    for (long left = index_of(step); json_items_next(&items, &name, &value); left--) {
-        if (items.has_names ? has_name(filling, name, step) : left == 0) {
-            found = value;
+    const struct item *end = NULL;
+    const struct item *known = split(filling, json, &end);
+    struct item item;
+    for (long left = index_of(step);; left--) {
+        if (known && known < end && known->parent == json.data) {
+            item = *known++;
+        } else if (known || !json_items_next(&items, &item.name, &item.value)) {
+            return found;
+        }
+        if (items.has_names ? has_name(filling, item.name, step) : left == 0) {
+            found = item.value;
         }
     }
-    return found;
 }
 
 // Copies the digits before the exponent, without zeros at either end. Returns their number.
@@ -436,6 +485,7 @@ void parameter_values_deinit(struct parameter_values *values)
 {
     buffer_deinit(&values->list);
     buffer_deinit(&values->texts);
+    buffer_deinit(&values->items);
 }
 
 int parameter_values_fill(struct parameter_values *values, const struct parameter *parameters,
@@ -449,7 +499,8 @@ int parameter_values_fill(struct parameter_values *values, const struct paramete
         return ERR_MEMORY;
     }
     struct database_value *list = (void *)values->list.data;
-    struct filling filling = {.event = event, .texts.out = &values->texts, .reason = reason};
+    struct filling filling = {
+        .event = event, .items = &values->items, .texts.out = &values->texts, .reason = reason};
     for (size_t i = 0; i < count; i++) {
         size_t start = values->texts.length;
         list[i] = value_of(&filling, &parameters[i]);

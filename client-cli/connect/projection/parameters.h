@@ -50,6 +50,7 @@ bool parameter_is_present(const struct parameter *parameter, const struct weir_e
 struct parameter_values {
     struct buffer list;  // of struct database_value
     struct buffer texts; // the values that are not views of the event, in order
+    struct buffer items; // room for the members and elements of the event's JSON
 };
 
 void parameter_values_deinit(struct parameter_values *values);
