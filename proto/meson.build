@@ -164,6 +164,7 @@ text_library = static_library(
     'text/json_embed.c',
     'text/json_members.c',
     'text/json_scan.c',
+    'text/json_string.c',
     'text/json_writer.c',
     'text/moment.c',
     'text/removal_json.c',

@@ -37,38 +37,40 @@ uint8_t *base64_put(enum base64_form form, struct bytes bytes, uint8_t *to)
     return to;
 }
 
-// -1: the character is not a digit.
-static int digit_value(const char *digits, uint8_t character)
-{
-    if (character >= 'A' && character <= 'Z') {
-        return character - 'A';
-    }
-    if (character >= 'a' && character <= 'z') {
-        return character - 'a' + 26;
-    }
-    if (character >= '0' && character <= '9') {
-        return character - '0' + 52;
-    }
-    return character == (uint8_t)digits[62] ? 62 : character == (uint8_t)digits[63] ? 63 : -1;
-}
+// clang-format off
+#define VALUE(c, plus, slash) \
+    ((c) >= 'A' && (c) <= 'Z' ? (c) - 'A' : (c) >= 'a' && (c) <= 'z' ? (c) - 'a' + 26 : \
+     (c) >= '0' && (c) <= '9' ? (c) - '0' + 52 : (c) == (plus) ? 62 : (c) == (slash) ? 63 : -1)
+#define FOUR(c, ...) \
+    VALUE(c, __VA_ARGS__), VALUE((c) + 1, __VA_ARGS__), VALUE((c) + 2, __VA_ARGS__), \
+    VALUE((c) + 3, __VA_ARGS__)
+#define ROW(c, ...) \
+    FOUR(c, __VA_ARGS__), FOUR((c) + 4, __VA_ARGS__), FOUR((c) + 8, __VA_ARGS__), \
+    FOUR((c) + 12, __VA_ARGS__)
+#define ROWS(c, ...) \
+    ROW(c, __VA_ARGS__), ROW((c) + 16, __VA_ARGS__), ROW((c) + 32, __VA_ARGS__), \
+    ROW((c) + 48, __VA_ARGS__)
+#define TABLE(...) \
+    {ROWS(0, __VA_ARGS__), ROWS(64, __VA_ARGS__), ROWS(128, __VA_ARGS__), ROWS(192, __VA_ARGS__)}
+// clang-format on
 
-// The value of up to four digits; -1: one of the characters is not a digit.
-static inline int32_t group_value(const char *digits, const uint8_t *text, size_t count)
+// -1: the character is not a digit.
+static const int8_t VALUES[][256] = {
+    [BASE64_STANDARD] = TABLE('+', '/'),
+    [BASE64_URL] = TABLE('-', '_'),
+};
+
+// The value of four digits; above GROUP_MAX if one of the characters is not a digit.
+enum { GROUP_MAX = 0xffffff };
+static inline uint32_t group_value(const int8_t *values, const uint8_t *text)
 {
-    int32_t group = 0;
-    for (size_t i = 0; i < count; i++) {
-        int value = digit_value(digits, text[i]);
-        if (value < 0) {
-            return -1;
-        }
-        group = group << 6 | value;
-    }
-    return group;
+    return (uint32_t)values[text[0]] << 18 | (uint32_t)values[text[1]] << 12 |
+           (uint32_t)values[text[2]] << 6 | (uint32_t)values[text[3]];
 }
 
 int base64_take(enum base64_form form, struct bytes text, uint8_t *to, size_t *length_out)
 {
-    const char *digits = DIGITS[form];
+    const int8_t *values = VALUES[form];
     if (form == BASE64_STANDARD ? text.length % 4 != 0 : text.length % 4 == 1) {
         return ERR_INVALID;
     }
@@ -78,8 +80,8 @@ int base64_take(enum base64_form form, struct bytes text, uint8_t *to, size_t *l
     size_t length = 0;
     size_t i = 0;
     for (; i + 4 <= text.length; i += 4) {
-        int32_t group = group_value(digits, text.data + i, 4);
-        if (group < 0) {
+        uint32_t group = group_value(values, text.data + i);
+        if (group > GROUP_MAX) {
             return ERR_INVALID;
         }
         to[length++] = (uint8_t)(group >> 16);
@@ -88,15 +90,16 @@ int base64_take(enum base64_form form, struct bytes text, uint8_t *to, size_t *l
     }
     if (i < text.length) {
         bool has_two = text.length - i == 3;
-        int spare_bits = has_two ? 2 : 4;
-        int32_t group = group_value(digits, text.data + i, text.length - i);
-        if (group < 0 || (form == BASE64_URL && group % (1 << spare_bits) != 0)) {
+        const uint8_t padded[] = {text.data[i], text.data[i + 1], has_two ? text.data[i + 2] : 'A',
+                                  'A'};
+        uint32_t group = group_value(values, padded);
+        if (group > GROUP_MAX || (form == BASE64_URL && (group & (has_two ? 0xff : 0xffff)) != 0)) {
             return ERR_INVALID;
         }
+        to[length++] = (uint8_t)(group >> 16);
         if (has_two) {
-            to[length++] = (uint8_t)(group >> (spare_bits + 8));
+            to[length++] = (uint8_t)(group >> 8);
         }
-        to[length++] = (uint8_t)(group >> spare_bits);
     }
     *length_out = length;
     return 0;

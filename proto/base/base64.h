@@ -13,8 +13,8 @@ enum base64_form {
 // the padding, for BASE64_URL). Returns the end of the text, which is not terminated.
 uint8_t *base64_put(enum base64_form form, struct bytes bytes, uint8_t *to);
 
-// Writes the bytes to `to`, which needs room for text.length * 3 / 4 of them. ERR_INVALID: the text
-// is not of that form; `to` may have been written to.
+// Writes the bytes to `to`, which needs room for text.length * 3 / 4 of them, and may be the text
+// itself. ERR_INVALID: the text is not of that form; `to` may have been written to.
 int base64_take(enum base64_form form, struct bytes text, uint8_t *to,
                 size_t *length_out) MUST_CHECK;
 

@@ -6,12 +6,13 @@
 #include "proto/base/base64.h"
 #include "proto/model/removal/ttl.h"
 #include "proto/text/json_scan.h"
+#include "proto/text/json_string.h"
+#include "proto/text/key_places.h"
 
 struct line {
     const uint8_t *at;
     const uint8_t *end;
     struct buffer *text; // has room for all that the line holds
-    bool is_in_data;     // where a text may contain NUL
 };
 
 static void pass_blanks(struct line *line)
@@ -40,54 +41,15 @@ static bool take_null(struct line *line)
     return is_null;
 }
 
-// What stands behind a backslash; 0: nothing simple.
-static uint8_t unescape(uint8_t byte)
+static bool take_string(struct line *line, struct bytes *out)
 {
-    static const uint8_t meant[256] = {
-        ['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
-        ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r', ['t'] = '\t',
-    };
-    return meant[byte];
-}
-
-// Reads "u0000" to "u001f" as weir writes them; -1: anything else.
-static int unescape_control(const struct line *line, const uint8_t *at)
-{
-    static const char digits[] = "0123456789abcdef";
-    if (line->end - at < 5 || memcmp(at, "u00", 3) != 0 || (at[3] != '0' && at[3] != '1')) {
-        return -1;
-    }
-    const char *low = memchr(digits, at[4], sizeof digits - 1);
-    int byte = low ? 16 * (at[3] - '0') + (int)(low - digits) : -1;
-    return byte == 0 && !line->is_in_data ? -1 : byte;
-}
-
-static bool take_text(struct line *line, struct bytes *out)
-{
-    const uint8_t *at = line->at;
-    uint8_t *begin = line->text->data + line->text->length;
-    uint8_t *to = begin;
-    if (at == line->end || *at++ != '"') {
+    if (line->at == line->end || *line->at != '"') {
         return false;
     }
-    for (; at < line->end && *at != '"'; at++) {
-        uint8_t byte = *at;
-        if (byte == '\\') {
-            byte = ++at < line->end ? unescape(*at) : 0;
-            if (byte == 0) {
-                int control = unescape_control(line, at);
-                if (control < 0) {
-                    return false;
-                }
-                byte = (uint8_t)control;
-                at += 4;
-            }
-        } else if (byte < ' ') {
-            return false;
-        }
-        *to++ = byte;
-    }
-    if (at == line->end) {
+    uint8_t *begin = line->text->data + line->text->length;
+    uint8_t *to = begin;
+    const uint8_t *at = json_string_decode(line->at + 1, line->end, &to);
+    if (at == line->end || *at != '"') {
         return false;
     }
     line->at = at + 1;
@@ -96,20 +58,27 @@ static bool take_text(struct line *line, struct bytes *out)
     return true;
 }
 
+// Takes a string without NUL, which only an escape can bring.
+static bool take_text(struct line *line, struct bytes *out)
+{
+    const uint8_t *begin = line->at;
+    return take_string(line, out) &&
+           (out->length + 2 == (size_t)(line->at - begin) || !memchr(out->data, 0, out->length));
+}
+
 static bool take_data(struct line *line, struct bytes *out)
 {
     if (line->at == line->end || *line->at == '"') {
-        line->is_in_data = true;
-        bool is_taken = take_text(line, out);
-        line->is_in_data = false;
-        return is_taken;
+        return take_string(line, out);
     }
     struct bytes rest = bytes_of(line->at, (size_t)(line->end - line->at));
     struct bytes value;
+    struct json_traits traits;
     size_t before = line->text->length;
     // After a blank that pass_blanks does not know, the value could still be a string or null.
-    if (*line->at <= ' ' || !json_take_value(&rest, &value) ||
-        json_append_compact(line->text, value) != 0) {
+    if (*line->at <= ' ' || !json_take_value_with_traits(&rest, &value, &traits) ||
+        (traits.has_blanks ? json_append_compact(line->text, value)
+                           : buffer_append(line->text, value)) != 0) {
         return false;
     }
     line->at = rest.data;
@@ -136,32 +105,37 @@ static bool take_base64(struct line *line, struct bytes *out)
     return true;
 }
 
-static bool has_key(const struct event_json *event, struct bytes key)
+// Takes a string, a number, true or false.
+static bool take_attribute_value(struct line *line, struct bytes *out)
 {
-    for (size_t i = 0; i < event->attributes_count; i++) {
-        if (bytes_equal(event->own[i].key, key)) {
-            return true;
-        }
-    }
-    return false;
+    return line->at < line->end && *line->at != '[' && *line->at != '{' && *line->at != 'n' &&
+           take_data(line, out);
 }
 
 static bool take_attributes(struct line *line, struct event_json *event)
 {
+    struct key_places places = {0};
     event->attributes = event->own;
     event->attributes_count = 0;
     if (!take_byte(line, '{')) {
         return false;
     }
+    if (take_byte(line, '}')) {
+        return true;
+    }
     do {
-        struct attribute attribute = {.value_is_text = true};
-        if (event->attributes_count == ATTRIBUTES_MAX || !take_text(line, &attribute.key) ||
-            !take_byte(line, ':') || !take_text(line, &attribute.value) ||
-            bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_PARENT)) ||
-            has_key(event, attribute.key)) {
+        if (event->attributes_count == ATTRIBUTES_MAX) {
             return false;
         }
-        event->own[event->attributes_count++] = attribute;
+        size_t place = event->attributes_count++;
+        struct attribute *attribute = &event->own[place];
+        *attribute = (struct attribute){.value_is_text = true};
+        if (!take_text(line, &attribute->key) || !take_byte(line, ':') ||
+            !take_attribute_value(line, &attribute->value) ||
+            bytes_equal(attribute->key, bytes_of_text(ATTRIBUTE_PARENT)) ||
+            key_places_add(&places, event->own, place) != place) {
+            return false;
+        }
     } while (take_byte(line, ','));
     return take_byte(line, '}');
 }

@@ -9,6 +9,7 @@
 #include "proto/model/removal/ttl.h"
 #include "proto/model/subscriptions/job_reply.h"
 #include "proto/text/json.h"
+#include "proto/text/key_places.h"
 #include "proto/text/parked.h"
 
 // The least that moves on: a character of UTF-8 has up to four bytes, a group of base64 three.
@@ -55,32 +56,18 @@ static int append_value(struct buffer *out, struct bytes name, const struct attr
     return err != 0 ? err : json_append(out, "}");
 }
 
-static size_t count_of_key(const struct attribute *attributes, size_t count, struct bytes key)
-{
-    size_t found = 0;
-    for (size_t i = 0; i < count; i++) {
-        found += bytes_equal(attributes[i].key, key);
-    }
-    return found;
-}
-
-// One key with all its values, at the place of the first: a JSON object has each key once.
+// One key with all its values, at the place of the first: a JSON object has each key once. `next`
+// has the place of each attribute's next value, or 0.
 static int append_key(struct buffer *out, struct bytes name, const struct attribute *attributes,
-                      size_t count, size_t i)
+                      const uint8_t *next, size_t i)
 {
-    struct bytes key = attributes[i].key;
-    size_t left = count_of_key(attributes, count, key);
-    bool is_list = left > 1;
-    int err = json_append_string(out, key);
-    err = err != 0 ? err : json_append(out, is_list ? ":[" : ":");
-    for (; err == 0 && left > 0; i++) {
-        if (bytes_equal(attributes[i].key, key)) {
-            err = append_value(out, name, &attributes[i]);
-            left--;
-            if (err == 0 && left > 0) {
-                err = json_append(out, ",");
-            }
-        }
+    bool is_list = next[i] != 0;
+    int err = json_append_string(out, attributes[i].key);
+    err = err != 0 ? err : is_list ? json_append(out, ":[") : json_append(out, ":");
+    err = err != 0 ? err : append_value(out, name, &attributes[i]);
+    for (i = next[i]; err == 0 && i != 0; i = next[i]) {
+        err = json_append(out, ",");
+        err = err != 0 ? err : append_value(out, name, &attributes[i]);
     }
     return err == 0 && is_list ? json_append(out, "]") : err;
 }
@@ -120,13 +107,21 @@ static int append_attributes(struct buffer *out, const struct event *event)
     if (err != 0 || count == 0) {
         return err != 0 ? err : json_append(out, "null");
     }
+    struct key_places places = {0};
+    uint8_t next[ATTRIBUTES_MAX] = {0};
+    bool is_repeat[ATTRIBUTES_MAX] = {0};
+    for (size_t i = 0; count > 1 && i < count; i++) {
+        size_t previous = key_places_add(&places, attributes, i);
+        is_repeat[i] = previous != i;
+        next[previous] = is_repeat[i] ? (uint8_t)i : 0;
+    }
     err = json_append(out, "{");
     for (size_t i = 0; err == 0 && i < count; i++) {
-        if (count_of_key(attributes, i, attributes[i].key) > 0) {
+        if (is_repeat[i]) {
             continue; // shown already
         }
         err = i > 0 ? json_append(out, ",") : 0;
-        err = err != 0 ? err : append_key(out, event->name, attributes, count, i);
+        err = err != 0 ? err : append_key(out, event->name, attributes, next, i);
     }
     return err != 0 ? err : json_append(out, "}");
 }
@@ -240,8 +235,8 @@ static inline int begin_data(struct event_text *text, const struct event *event,
 {
     text->offset = 0;
     text->is_base64 = !is_text(event->data);
-    text->is_embedded = text->embeds_json && !text->is_base64 && json_can_embed(event->data);
-    text->embed = (struct json_embed){0};
+    text->is_embedded =
+        text->embeds_json && !text->is_base64 && json_embed_begin(&text->embed, event->data);
     int err =
         event->attributes.length == 0 ? json_append(out, "null") : append_attributes(out, event);
     if (err == 0) {

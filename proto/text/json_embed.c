@@ -4,54 +4,41 @@
 
 #include "proto/text/json.h"
 #include "proto/text/json_scan.h"
+#include "proto/text/json_string.h"
 
-enum { UNIT_ESCAPE_LENGTH = 6 }; // a backslash, "u" and four digits
-
-enum surrogate { SURROGATE_NONE, SURROGATE_HIGH, SURROGATE_LOW };
-
-// `at` points into a valid string, at a character or at the backslash of an escape.
-static enum surrogate surrogate_at(const uint8_t *at)
+bool json_embed_begin(struct json_embed *embed_out, struct bytes utf8)
 {
-    if (at[0] != '\\' || at[1] != 'u' || (at[2] | 0x20) != 'd' || at[3] < '8') {
-        return SURROGATE_NONE;
+    struct bytes value;
+    struct json_traits traits;
+    if (!json_take_value_with_traits(&utf8, &value, &traits) || utf8.length > 0 ||
+        value.data[0] == '"' || value.data[0] == 'n' || traits.has_lone_surrogate ||
+        traits.depth > JSON_EMBED_DEPTH_MAX) {
+        return false;
     }
-    return (at[3] | 0x20) < 'c' ? SURROGATE_HIGH : SURROGATE_LOW;
-}
-
-// Returns the closing quote of a valid string, or NULL if the string has half of a surrogate pair.
-static const uint8_t *find_string_end(const uint8_t *opening_quote)
-{
-    const uint8_t *at = opening_quote + 1;
-    while (*at != '"') {
-        enum surrogate surrogate = surrogate_at(at);
-        if (surrogate == SURROGATE_NONE) {
-            at += *at == '\\' ? 2 : 1;
-        } else if (surrogate == SURROGATE_HIGH &&
-                   surrogate_at(at + UNIT_ESCAPE_LENGTH) == SURROGATE_LOW) {
-            at += UNIT_ESCAPE_LENGTH + UNIT_ESCAPE_LENGTH;
-        } else {
-            return NULL;
-        }
-    }
-    return at;
+    *embed_out = (struct json_embed){.is_compact = !traits.has_blanks};
+    return true;
 }
 
 bool json_can_embed(struct bytes utf8)
 {
-    struct bytes value;
-    if (!json_take_value(&utf8, &value) || utf8.length > 0 || value.data[0] == '"' ||
-        value.data[0] == 'n') {
-        return false;
-    }
-    int depth = 0;
-    for (const uint8_t *at = value.data; at < value.data + value.length; at++) {
-        depth += (*at == '[' || *at == '{') - (*at == ']' || *at == '}');
-        at = *at == '"' ? find_string_end(at) : at;
-        if (at == NULL || depth > JSON_EMBED_DEPTH_MAX) {
-            return false;
+    struct json_embed ignored;
+    return json_embed_begin(&ignored, utf8);
+}
+
+// Copies the blocks at the front of a compact text in which no line break can begin. Returns the
+// number of bytes.
+static size_t copy_blocks(uint8_t *to, struct bytes text)
+{
+    size_t at = 0;
+    for (json_block block; text.length - at >= sizeof block; at += sizeof block) {
+        memcpy(&block, text.data + at, sizeof block);
+        memcpy(to + at, &block, sizeof block);
+        size_t plain = json_block_first((json_block)((block | 0x20) == 0xe2)); // 0xc2 and 0xe2
+        if (plain < sizeof block) {
+            return at + plain;
         }
     }
-    return true;
+    return at;
 }
 
 int json_embed_append(struct json_embed *embed, struct bytes piece, struct buffer *out)
@@ -63,10 +50,17 @@ int json_embed_append(struct json_embed *embed, struct bytes piece, struct buffe
     struct json_embed state = *embed;
     uint8_t *to = out->data + out->length;
     for (size_t i = 0; i < piece.length;) {
+        size_t copied =
+            state.is_compact ? copy_blocks(to, bytes_of(piece.data + i, piece.length - i)) : 0;
+        if (copied > 0) {
+            to += copied;
+            i += copied;
+            continue;
+        }
         uint8_t byte = piece.data[i];
         size_t taken =
             byte >= 0x80 ? json_put_line_break(&to, bytes_of(piece.data + i, piece.length - i)) : 0;
-        if (taken == 0 && (state.is_in_string || byte > ' ')) {
+        if (taken == 0 && (state.is_compact || state.is_in_string || byte > ' ')) {
             *to++ = byte;
         }
         state.is_in_string ^= byte == '"' && !state.is_after_backslash;

@@ -11,12 +11,16 @@ enum { JSON_EMBED_DEPTH_MAX = 100 };
 // because a reader could not tell them from plain text and from missing data.
 bool json_can_embed(struct bytes utf8);
 
-// The state between two pieces. Zero-initialised is the beginning of a value.
+// The state between two pieces.
 struct json_embed {
+    bool is_compact; // the text has no whitespace between tokens, so the others are not needed
     bool is_in_string;
     bool is_after_backslash;
 };
 
-// Appends the next piece of a text that json_can_embed has accepted, without the whitespace between
-// tokens. The piece must end between characters. After ERR_MEMORY, nothing has changed.
+// As json_can_embed. If that is true, it sets the state for the first piece.
+bool json_embed_begin(struct json_embed *embed_out, struct bytes utf8);
+
+// Appends the next piece of a text that json_embed_begin has accepted, without the whitespace
+// between tokens. The piece must end between characters. After ERR_MEMORY, nothing has changed.
 int json_embed_append(struct json_embed *embed, struct bytes piece, struct buffer *out) MUST_CHECK;

@@ -5,14 +5,17 @@
 
 #include <assert.h>
 
+#include "proto/text/json_string.h"
+
 struct json_scan {
     const uint8_t *at;
     const uint8_t *end;
+    struct json_traits traits;
 };
 
-static bool is_blank(uint8_t byte)
+static inline bool is_blank(uint8_t byte)
 {
-    return byte == ' ' || byte == '\n' || byte == '\r' || byte == '\t';
+    return byte <= ' ' && (byte == ' ' || byte == '\n' || byte == '\r' || byte == '\t');
 }
 
 void json_skip_blanks(struct bytes *rest)
@@ -24,14 +27,15 @@ void json_skip_blanks(struct bytes *rest)
 
 // --- Checking ----------------------------------------------------------------------------------
 
-static void skip_blanks(struct json_scan *scan)
+static inline void skip_blanks(struct json_scan *scan)
 {
     while (scan->at < scan->end && is_blank(*scan->at)) {
+        scan->traits.has_blanks = true;
         scan->at++;
     }
 }
 
-static bool take_byte(struct json_scan *scan, uint8_t byte)
+static inline bool take_byte(struct json_scan *scan, uint8_t byte)
 {
     if (scan->at == scan->end || *scan->at != byte) {
         return false;
@@ -40,7 +44,7 @@ static bool take_byte(struct json_scan *scan, uint8_t byte)
     return true;
 }
 
-static bool take_word(struct json_scan *scan, const char *word)
+static inline bool take_word(struct json_scan *scan, const char *word)
 {
     size_t length = strlen(word);
     if ((size_t)(scan->end - scan->at) < length || memcmp(scan->at, word, length) != 0) {
@@ -50,7 +54,7 @@ static bool take_word(struct json_scan *scan, const char *word)
     return true;
 }
 
-static bool take_digits(struct json_scan *scan)
+static inline bool take_digits(struct json_scan *scan)
 {
     const uint8_t *first = scan->at;
     while (scan->at < scan->end && *scan->at >= '0' && *scan->at <= '9') {
@@ -75,51 +79,22 @@ static bool take_number(struct json_scan *scan)
     return take_digits(scan);
 }
 
-// Takes the part of an escape after its backslash, and yields a UTF-16 code unit.
-static bool take_escape(struct json_scan *scan, uint32_t *unit_out)
-{
-    static const char letters[] = "\"\\/bfnrt";
-    static const char meanings[] = "\"\\/\b\f\n\r\t";
-    for (size_t i = 0; letters[i] != '\0'; i++) {
-        if (take_byte(scan, (uint8_t)letters[i])) {
-            *unit_out = (uint8_t)meanings[i];
-            return true;
-        }
-    }
-    if (!take_byte(scan, 'u') || scan->end - scan->at < 4) {
-        return false;
-    }
-    uint32_t unit = 0;
-    for (unsigned i = 0; i < 4; i++) {
-        uint32_t digit = *scan->at - (uint32_t)'0';
-        uint32_t letter = (*scan->at | 0x20u) - (uint32_t)'a';
-        if (digit > 9 && letter > 5) {
-            return false;
-        }
-        unit = unit << 4 | (digit <= 9 ? digit : letter + 10);
-        scan->at++;
-    }
-    *unit_out = unit;
-    return true;
-}
-
 static bool take_string(struct json_scan *scan)
 {
-    uint32_t unit;
     if (!take_byte(scan, '"')) {
         return false;
     }
-    do {
-        const uint8_t *at = scan->at;
-        while (at < scan->end && *at >= ' ' && *at != '"' && *at != '\\') {
-            at++;
+    const uint8_t *at = json_string_skip_plain(scan->at, scan->end);
+    while (at < scan->end && *at == '\\') {
+        size_t length = json_string_escape(at, scan->end, &scan->traits.has_lone_surrogate);
+        if (length == 0) {
+            scan->at = at + 1;
+            return false;
         }
-        scan->at = at;
-        if (take_byte(scan, '"')) {
-            return true;
-        }
-    } while (take_byte(scan, '\\') && take_escape(scan, &unit));
-    return false;
+        at = json_string_skip_plain(at + length, scan->end);
+    }
+    scan->at = at;
+    return take_byte(scan, '"');
 }
 
 static bool take_scalar(struct json_scan *scan)
@@ -159,6 +134,7 @@ static bool take_value(struct json_scan *scan)
             skip_blanks(scan);
             needs_value = !take_byte(scan, closer);
             closers[depth] = closer;
+            scan->traits.depth = depth < scan->traits.depth ? scan->traits.depth : depth + 1;
             depth += needs_value;
         } else if (take_scalar(scan)) {
             needs_value = false;
@@ -172,20 +148,29 @@ static bool take_value(struct json_scan *scan)
     return true;
 }
 
-bool json_take_value(struct bytes *rest, struct bytes *value_out)
+bool json_take_value_with_traits(struct bytes *rest, struct bytes *value_out,
+                                 struct json_traits *traits_out)
 {
-    json_skip_blanks(rest);
     if (rest->length == 0) {
         return false;
     }
-    struct json_scan scan = {rest->data, rest->data + rest->length};
+    struct json_scan scan = {.at = rest->data, .end = rest->data + rest->length};
+    skip_blanks(&scan);
+    const uint8_t *begin = scan.at;
     bool is_valid = take_value(&scan);
     if (is_valid) {
-        *value_out = bytes_of(rest->data, (size_t)(scan.at - rest->data));
+        *value_out = bytes_of(begin, (size_t)(scan.at - begin));
         skip_blanks(&scan);
+        *traits_out = scan.traits;
     }
     *rest = bytes_of(scan.at, (size_t)(scan.end - scan.at));
     return is_valid;
+}
+
+bool json_take_value(struct bytes *rest, struct bytes *value_out)
+{
+    struct json_traits ignored;
+    return json_take_value_with_traits(rest, value_out, &ignored);
 }
 
 // --- Checked values ----------------------------------------------------------------------------
@@ -228,9 +213,8 @@ int json_append_compact(struct buffer *out, struct bytes value)
     bool is_in_string = false;
     for (size_t i = 0; i < value.length; i++) {
         uint8_t byte = value.data[i];
-        if (is_in_string || !is_blank(byte)) {
-            *to++ = byte;
-        }
+        *to = byte;
+        to += is_in_string | (byte > ' '); // a branch would often be mispredicted
         if (byte == '\\') {
             *to++ = value.data[++i];
         }
@@ -240,38 +224,6 @@ int json_append_compact(struct buffer *out, struct bytes value)
     return 0;
 }
 
-// Takes an escape after its backslash, or both escapes of a surrogate pair.
-static bool take_code_point(struct json_scan *scan, uint32_t *code_out)
-{
-    uint32_t high;
-    uint32_t low;
-    if (!take_escape(scan, &high)) {
-        return false;
-    }
-    if (high < 0xd800 || high > 0xdfff) {
-        *code_out = high;
-        return true;
-    }
-    if (high > 0xdbff || !take_byte(scan, '\\') || !take_escape(scan, &low) || low < 0xdc00 ||
-        low > 0xdfff) {
-        return false;
-    }
-    *code_out = 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00);
-    return true;
-}
-
-static uint8_t *put_utf8(uint8_t *to, uint32_t code)
-{
-    static const uint8_t leads[] = {0x00, 0xc0, 0xe0, 0xf0};
-    unsigned more = (unsigned)((code >= 0x80) + (code >= 0x800) + (code >= 0x10000));
-    *to++ = (uint8_t)(leads[more] | code >> (6 * more));
-    while (more > 0) {
-        more--;
-        *to++ = (uint8_t)(0x80 | ((code >> (6 * more)) & 0x3f));
-    }
-    return to;
-}
-
 int json_append_unescaped(struct buffer *out, struct bytes string)
 {
     assert(string.length >= 2 && string.data[0] == '"');
@@ -279,17 +231,10 @@ int json_append_unescaped(struct buffer *out, struct bytes string)
     if (err != 0) {
         return err;
     }
-    struct json_scan scan = {string.data + 1, string.data + string.length - 1};
+    const uint8_t *end = string.data + string.length - 1;
     uint8_t *to = out->data + out->length;
-    while (scan.at < scan.end) {
-        uint32_t code;
-        if (!take_byte(&scan, '\\')) {
-            *to++ = *scan.at++;
-        } else if (take_code_point(&scan, &code)) {
-            to = put_utf8(to, code);
-        } else {
-            return ERR_INVALID;
-        }
+    if (json_string_decode(string.data + 1, end, &to) != end) {
+        return ERR_INVALID;
     }
     out->length = (size_t)(to - out->data);
     return 0;

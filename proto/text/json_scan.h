@@ -14,6 +14,17 @@ void json_skip_blanks(struct bytes *rest);
 // at the fault.
 bool json_take_value(struct bytes *rest, struct bytes *value_out);
 
+// What a check has found out about a value.
+struct json_traits {
+    size_t depth;            // of arrays and objects
+    bool has_blanks;         // whitespace outside its strings, also around it
+    bool has_lone_surrogate; // a string has half of a surrogate pair
+};
+
+// As json_take_value. The traits are set only if the value is valid.
+bool json_take_value_with_traits(struct bytes *rest, struct bytes *value_out,
+                                 struct json_traits *traits_out);
+
 // The functions below take values that json_take_value has checked, or parts of such values.
 
 // Iterates over the elements of an array or the members of an object.

@@ -104,7 +104,7 @@ unit_tests += {
 
 unit_tests += {
   'proto/text': {
-    'dependencies': [text],
+    'dependencies': [text, dependency('jansson')],
     'names': [
       'backup_list',
       'backup_object',
@@ -114,6 +114,7 @@ unit_tests += {
       'event_text',
       'json',
       'json_scan',
+      'json_string',
       'moment',
       'parse',
     ],
@@ -366,6 +367,7 @@ unit_tests += {
       'group_memory',
       'group_order',
       'groups',
+      'lag_segments',
       'leases',
       'pending',
       'relayed_jobs',
@@ -716,11 +718,13 @@ unit_tests += {
       'common/print_event',
       'common/text_decoder',
       'connect/message_id',
+      'connect/parameters',
       'connect/webhook/webhook_pace',
       'consume/cursor_file',
       'follow/attempts',
       'produce/copies',
       'produce/flight',
+      'produce/identity_table',
       'subscriptions/ack_line',
       'subscriptions/command_environment',
       'subscriptions/definition_options',

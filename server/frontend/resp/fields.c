@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "proto/text/json_string.h"
 #include "proto/text/json_writer.h"
 
 enum { JSON_BYTES_USUAL = 1000 }; // so that the buffer seldom grows
@@ -110,12 +111,6 @@ struct json_input {
     const uint8_t *end;
 };
 
-// The inside of a JSON string, as it is written.
-struct json_string {
-    struct bytes raw;
-    bool has_escapes;
-};
-
 static inline void skip_blanks(struct json_input *input)
 {
     while (input->at < input->end && *input->at <= ' ' &&
@@ -134,134 +129,37 @@ static inline bool take_byte(struct json_input *input, uint8_t byte)
     return true;
 }
 
-static inline bool word_has(uint64_t word, uint8_t byte)
+// Takes the rest of a string, whose text it writes to `to`. That needs room for the rest of the
+// input. Returns the end of the text, or NULL if the string is invalid.
+static uint8_t *take_text(struct json_input *input, uint8_t *to)
 {
-    word ^= ASCII_WORD(byte);
-    return ((word - ASCII_WORD(1)) & ~word & ASCII_WORD(0x80)) != 0;
-}
-
-static inline bool take_string(struct json_input *input, struct json_string *string_out)
-{
-    if (!take_byte(input, '"')) {
-        return false;
+    const uint8_t *at = json_string_decode(input->at, input->end, &to);
+    while (at < input->end && *at < ' ') { // other producers may not escape control characters
+        *to++ = *at++;
+        at = json_string_decode(at, input->end, &to);
     }
-    const uint8_t *at = input->at;
-    while (input->end - at >= 8 && !word_has(ascii_load(at), '"') &&
-           !word_has(ascii_load(at), '\\')) {
-        at += 8;
+    if (at == input->end || *at != '"') {
+        return NULL;
     }
-    bool has_escapes = false;
-    for (; at < input->end && *at != '"'; at++) {
-        if (*at == '\\' && at + 1 < input->end) {
-            has_escapes = true;
-            at++;
-        }
-    }
-    if (at == input->end) {
-        return false;
-    }
-    *string_out = (struct json_string){bytes_of(input->at, (size_t)(at - input->at)), has_escapes};
     input->at = at + 1;
-    return true;
-}
-
-// Takes the four digits after "\u".
-static bool take_unit(struct json_input *input, uint32_t *unit_out)
-{
-    if (input->end - input->at < 4) {
-        return false;
-    }
-    uint32_t unit = 0;
-    for (int i = 0; i < 4; i++) {
-        uint32_t digit = *input->at - (uint32_t)'0';
-        uint32_t letter = (*input->at++ | 0x20u) - 'a';
-        if (digit > 9 && letter > 5) {
-            return false;
-        }
-        unit = unit << 4 | (digit <= 9 ? digit : letter + 10);
-    }
-    *unit_out = unit;
-    return true;
-}
-
-// Takes a character after "\u", which is a pair of surrogates beyond U+FFFF.
-static bool take_code(struct json_input *input, uint32_t *code_out)
-{
-    uint32_t high;
-    if (!take_unit(input, &high)) {
-        return false;
-    }
-    if (high < 0xd800 || high > 0xdfff) {
-        *code_out = high;
-        return true;
-    }
-    if (high > 0xdbff || input->end - input->at < 2 || memcmp(input->at, "\\u", 2) != 0) {
-        return false;
-    }
-    input->at += 2;
-    uint32_t low;
-    if (!take_unit(input, &low) || low < 0xdc00 || low > 0xdfff) {
-        return false;
-    }
-    *code_out = 0x10000 + ((high - 0xd800) << 10) + (low - 0xdc00);
-    return true;
-}
-
-static uint8_t *put_utf8(uint8_t *to, uint32_t code)
-{
-    static const uint8_t leads[] = {0x00, 0xc0, 0xe0, 0xf0};
-    unsigned more = (unsigned)((code >= 0x80) + (code >= 0x800) + (code >= 0x10000));
-    *to++ = (uint8_t)(leads[more] | code >> 6 * more);
-    while (more-- > 0) {
-        *to++ = (uint8_t)(0x80 | (code >> 6 * more & 0x3f));
-    }
-    return to;
-}
-
-// Writes at most raw.length bytes. Returns their end, or NULL if an escape is invalid.
-static uint8_t *put_unescaped(uint8_t *to, struct bytes raw)
-{
-    static const uint8_t meant[256] = {
-        ['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
-        ['f'] = '\f', ['n'] = '\n',  ['r'] = '\r', ['t'] = '\t',
-    };
-    struct json_input input = {raw.data, raw.data + raw.length};
-    while (input.at < input.end) {
-        uint8_t byte = *input.at++;
-        if (byte != '\\') {
-            *to++ = byte;
-            continue;
-        }
-        byte = *input.at++; // take_string leaves no backslash at the end
-        uint32_t code = meant[byte];
-        if (code == 0 && (byte != 'u' || !take_code(&input, &code))) {
-            return NULL;
-        }
-        to = put_utf8(to, code);
-    }
     return to;
 }
 
 // The length of the value is not known in advance, so the value is decoded after the room for its
-// header, and then moved. A failure of the reply counts as success: the reply reports it.
-static bool write_decoded(struct resp_reply *reply, struct bytes raw, bool is_base64)
+// header, and then moved. A failure of the reply is left to the reply to report.
+static bool write_decoded(struct resp_reply *reply, struct json_input *input, bool is_base64)
 {
     enum { HEADER_BYTES_MAX = 24 };
-    uint8_t *out = resp_reserve(reply, HEADER_BYTES_MAX + raw.length * (is_base64 ? 2 : 1) + 2);
-    if (!out) {
-        return true;
-    }
-    uint8_t *value = out + HEADER_BYTES_MAX;
-    uint8_t *end = put_unescaped(value, raw);
+    size_t rest = (size_t)(input->end - input->at);
+    uint8_t *out = resp_reserve(reply, HEADER_BYTES_MAX + rest + 2);
+    uint8_t *value = out ? out + HEADER_BYTES_MAX : NULL;
+    uint8_t *end = out ? take_text(input, value) : NULL;
     if (!end) {
         return false;
     }
     size_t length = (size_t)(end - value);
-    if (is_base64) {
-        if (base64_take(BASE64_STANDARD, bytes_of(value, length), end, &length)) {
-            return false;
-        }
-        value = end;
+    if (is_base64 && base64_take(BASE64_STANDARD, bytes_of(value, length), value, &length)) {
+        return false;
     }
     *out++ = '$';
     out = resp_put_decimal(out, length);
@@ -277,27 +175,32 @@ static bool write_decoded(struct resp_reply *reply, struct bytes raw, bool is_ba
 
 static inline bool write_string(struct resp_reply *reply, struct json_input *input)
 {
-    struct json_string string;
-    if (!take_string(input, &string)) {
+    if (!take_byte(input, '"')) {
         return false;
     }
-    if (string.has_escapes) {
-        return write_decoded(reply, string.raw, false);
+    const uint8_t *end = json_string_skip_plain(input->at, input->end);
+    if (end == input->end || *end != '"') {
+        return write_decoded(reply, input, false);
     }
-    resp_write_bulk(reply, string.raw);
+    resp_write_bulk(reply, bytes_of(input->at, (size_t)(end - input->at)));
+    input->at = end + 1;
     return true;
 }
 
 static bool write_value(struct resp_reply *reply, struct json_input *input)
 {
+    const struct bytes name = bytes_of_text("\"base64\"");
     if (!take_byte(input, '{')) {
         return write_string(reply, input);
     }
-    struct json_string name;
-    struct json_string value;
-    return take_string(input, &name) && bytes_equal(name.raw, bytes_of_text("base64")) &&
-           take_byte(input, ':') && take_string(input, &value) && take_byte(input, '}') &&
-           write_decoded(reply, value.raw, true);
+    skip_blanks(input);
+    if ((size_t)(input->end - input->at) < name.length ||
+        memcmp(input->at, name.data, name.length) != 0) {
+        return false;
+    }
+    input->at += name.length;
+    return take_byte(input, ':') && take_byte(input, '"') && write_decoded(reply, input, true) &&
+           take_byte(input, '}');
 }
 
 // Returns the number of fields, or 0 if the text is not an object of fields.
@@ -331,12 +234,12 @@ bool fields_write(struct resp_reply *reply, struct bytes json)
     resp_write_raw(reply, bytes_of_text(HEADER));
     struct json_input input = {json.data, json.data + json.length};
     uint64_t count = write_members(reply, &input);
+    if (reply->failure) {
+        return true;
+    }
     if (count == 0) {
         reply->buffer.length = start;
         return false;
-    }
-    if (reply->failure) {
-        return true;
     }
     uint8_t *header = reply->buffer.data + start;
     if (2 * count < 10) {

@@ -61,11 +61,37 @@ START_TEST(only_the_standard_form_ignores_spare_bits)
 }
 END_TEST
 
+START_TEST(every_character_is_judged_at_every_place)
+{
+    static const char *const DIGITS[] = {
+        [BASE64_STANDARD] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/",
+        [BASE64_URL] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_",
+    };
+    for (enum base64_form form = BASE64_STANDARD; form <= BASE64_URL; form++) {
+        for (unsigned i = 0; i < 4 * 256; i++) {
+            uint8_t text[] = "x9QzAAAA";
+            uint8_t bytes[sizeof text];
+            uint8_t again[sizeof text] = "";
+            size_t length;
+            text[i % 4] = (uint8_t)(i / 4);
+            memcpy(bytes, text, sizeof text);
+            int err = base64_take(form, bytes_of(bytes, 8), bytes, &length);
+            ck_assert_int_eq(err, memchr(DIGITS[form], (int)(i / 4), 64) ? 0 : ERR_INVALID);
+            if (err == 0) {
+                base64_put(form, bytes_of(bytes, length), again);
+                ck_assert_mem_eq(again, text, sizeof text);
+            }
+        }
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("proto/base/base64");
     suite_add(suite, known_texts_are_written_and_read);
     suite_add(suite, malformed_texts_are_refused);
     suite_add(suite, only_the_standard_form_ignores_spare_bits);
+    suite_add(suite, every_character_is_judged_at_every_place);
     return check_main(suite);
 }

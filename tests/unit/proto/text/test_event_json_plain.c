@@ -24,6 +24,21 @@ static const char *const pieces[] = {
     "\"\\u0000\"",
     "\"a\\u001f\\u0001\"",
     "\"\\u001\"",
+    "\"caf\\u00E9 0123456789abcdef \\u20ac\"",
+    "\"\\ud83d\\ude00\"",
+    "\"\\ud83d\"",
+    "\"\\ude00\\ud83d\"",
+    "\"\\ud83d\\u0041\"",
+    "\"\\u00g9\"",
+    "\"\\u006b\"",
+    "\"\\u0070\"",
+    "\"\\u00c3\xa9\"",
+    "\"$ttl\"",
+    "{}",
+    "{ }",
+    "true",
+    "-1.50e3",
+    "01",
     "\"/wAB\"",
     "\"/w==\"",
     "\"\\/w==\"",
@@ -69,9 +84,14 @@ static void make_line(struct random *random, char *out, size_t size)
         const char *value = random_below(random, 3) > 0 ? usual : any_piece(random);
         const char *wrong = random_below(random, 8) == 0 ? any_piece(random) : "";
         size_t length = strlen(out);
-        snprintf(out + length, size - length,
-                 key == 5 ? "%s%s{\"k\":%s, \"l\" :\"\"}%s" : "%s%s%s%s", i > 0 ? "," : "",
-                 keys[key], value, wrong);
+        const char *comma = i > 0 ? "," : "";
+        if (key == 5 && random_below(random, 4) > 0) {
+            const char *second = random_below(random, 2) > 0 ? "\"l\"" : any_piece(random);
+            snprintf(out + length, size - length, "%s%s{\"k\":%s, %s :\"\"}%s", comma, keys[key],
+                     value, second, wrong);
+        } else {
+            snprintf(out + length, size - length, "%s%s%s%s", comma, keys[key], value, wrong);
+        }
     }
 }
 
@@ -99,8 +119,8 @@ START_TEST(both_ways_agree)
     unsigned taken = 0;
     random_init(&random, test_seed());
     for (unsigned round = 0; round < test_rounds(200000); round++) {
-        char rest[400];
-        char text[440];
+        char rest[600];
+        char text[640];
         struct reason reason;
         make_line(&random, rest, sizeof rest);
         snprintf(text, sizeof text, "{%s}", rest);
@@ -136,6 +156,14 @@ START_TEST(usual_lines_are_plain)
     ck_assert(
         event_json_read_plain(&event, bytes_of_text("{\"ttl_ms\":5,\"data_base64\":\"/w==\"}")));
     ck_assert(bytes_equal(event.data, bytes_of_text("\xff")) && event.ttl_ms == 5);
+    buffer_clear(&event.text);
+    ck_assert(event_json_read_plain(
+        &event, bytes_of_text("{\"attributes\": {}, \"data\": \"\\u00e9\\ud83d\\ude00\"}")));
+    ck_assert(bytes_equal(event.data, bytes_of_text("é\xf0\x9f\x98\x80")));
+    buffer_clear(&event.text);
+    ck_assert(
+        event_json_read_plain(&event, bytes_of_text("{\"attributes\":{\"a\":1,\"b\":true}}")));
+    ck_assert(bytes_equal(event.attributes[1].value, bytes_of_text("true")));
     event_json_deinit(&event);
 }
 END_TEST

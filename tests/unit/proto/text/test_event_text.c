@@ -304,6 +304,66 @@ START_TEST(unicode_line_breaks_are_escaped_wherever_they_are)
 }
 END_TEST
 
+// Compares all pairs of keys. Attribute `i` has the key `keys[i]` and the value `i`.
+static void print_attributes(FILE *out, const unsigned *keys, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        size_t before = 0;
+        size_t all = 0;
+        for (size_t k = 0; k < count; k++) {
+            before += k < i && keys[k] == keys[i];
+            all += keys[k] == keys[i];
+        }
+        if (before > 0) {
+            continue;
+        }
+        fprintf(out, "%s\"%u\":%s\"%zu\"", i > 0 ? "," : "{", keys[i], all > 1 ? "[" : "", i);
+        for (size_t k = i + 1; k < count; k++) {
+            if (keys[k] == keys[i]) {
+                fprintf(out, ",\"%zu\"", k);
+            }
+        }
+        fputs(all > 1 ? "]" : "", out);
+    }
+}
+
+START_TEST(repeated_keys_are_joined_at_their_first_place)
+{
+    struct random random;
+    struct buffer encoded = {0};
+    struct buffer attributes = {0};
+    random_init(&random, test_seed());
+    for (unsigned round = 0; round < test_rounds(2000); round++) {
+        char texts[ATTRIBUTES_MAX][2][8];
+        unsigned keys[ATTRIBUTES_MAX];
+        struct attribute list[ATTRIBUTES_MAX];
+        size_t count = 1 + random_below(&random, ATTRIBUTES_MAX);
+        for (size_t i = 0; i < count; i++) {
+            keys[i] = (unsigned)random_below(&random, 1 + round % 1000);
+            snprintf(texts[i][0], sizeof texts[i][0], "%u", keys[i]);
+            snprintf(texts[i][1], sizeof texts[i][1], "%u", (unsigned)(uint8_t)i);
+            list[i] =
+                (struct attribute){bytes_of_text(texts[i][0]), bytes_of_text(texts[i][1]), true};
+        }
+        buffer_clear(&attributes);
+        ck_assert_int_eq(attributes_append(&attributes, list, count, (struct event_id){0}), 0);
+        const struct event event =
+            encode(&encoded, bytes_of_text("/a"), bytes_of_text("x"), buffer_bytes(&attributes));
+        char line[2000];
+        FILE *out = fmemopen(line, sizeof line, "w");
+        fputs("{\"id\":\"0000000000000000000700003\",\"namespace\":\"/a\","
+              "\"timestamp\":\"2026-11-21T01:56:39.123Z\",\"parent\":null,\"attributes\":",
+              out);
+        print_attributes(out, keys, count);
+        fputs("},\"data\":\"x\"}\n", out);
+        fclose(out);
+        expect_line(&event, 0, line);
+    }
+    buffer_deinit(&encoded);
+    buffer_deinit(&attributes);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("proto/text/event_text");
@@ -316,5 +376,6 @@ int main(void)
     suite_add(suite, json_data_is_embedded_on_request);
     suite_add(suite, data_that_would_mislead_a_reader_stays_a_string);
     suite_add(suite, unicode_line_breaks_are_escaped_wherever_they_are);
+    suite_add(suite, repeated_keys_are_joined_at_their_first_place);
     return check_main(suite);
 }

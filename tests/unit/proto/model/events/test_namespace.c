@@ -159,6 +159,40 @@ START_TEST(system_names_begin_with_slash_dollar)
 }
 END_TEST
 
+START_TEST(long_utf8_is_judged_as_by_decoding)
+{
+    static const char *const pieces[] = {"a",
+                                         "0123456789abcdef",
+                                         "\xc2\x80",
+                                         "\xdf\xbf",
+                                         "\xe0\xa0\x80",
+                                         "\xed\x9f\xbf",
+                                         "\xef\xbf\xbf",
+                                         "\xf0\x90\x80\x80",
+                                         "\xf4\x8f\xbf\xbf"};
+    static const uint8_t edges[] = {0x7f, 0x80, 0x8f, 0x90, 0x9f, 0xa0, 0xbf, 0xc0, 0xc1,
+                                    0xc2, 0xdf, 0xe0, 0xed, 0xef, 0xf0, 0xf4, 0xf5, 0xff};
+    struct random random;
+    struct buffer text = {0};
+    random_init(&random, test_seed());
+    for (unsigned i = 0; i < test_rounds(50000); i++) {
+        buffer_clear(&text);
+        for (size_t length = 30 + random_below(&random, 70); text.length < length;) {
+            const char *piece = pieces[random_below(&random, sizeof pieces / sizeof *pieces)];
+            ck_assert(buffer_append(&text, bytes_of_text(piece)) == 0);
+        }
+        if (i % 4 > 1) {
+            text.data[random_below(&random, text.length)] =
+                edges[random_below(&random, sizeof edges)];
+        }
+        struct bytes copy = exact_copy(bytes_of(text.data, text.length - (i % 4 == 1)));
+        ck_assert_int_eq(utf8_is_valid(copy), is_utf8_slowly(copy.data, copy.length));
+        exact_free(copy);
+    }
+    buffer_deinit(&text);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("namespace");
@@ -169,5 +203,6 @@ int main(void)
     suite_add(suite, utf8_is_judged_as_by_decoding);
     suite_add(suite, utf8_among_ascii_is_judged_as_by_decoding);
     suite_add(suite, system_names_begin_with_slash_dollar);
+    suite_add(suite, long_utf8_is_judged_as_by_decoding);
     return check_main(suite);
 }

@@ -1,3 +1,4 @@
+#include "proto/base/random.h"
 #include "server/frontend/resp/fields.h"
 #include "tests/unit/check_main.h"
 
@@ -138,6 +139,33 @@ START_TEST(leaves_the_reply_alone_for_other_data)
 }
 END_TEST
 
+START_TEST(returns_any_mix_of_escapes_and_text)
+{
+    static const char *const pieces[] = {"a", "0123456789abcdef", "\"",  "\\", "\n", "\x01",
+                                         "é", "\xe2\x80\xa8",     "\xff"};
+    enum { WORDS = 6, PIECES_COUNT = sizeof pieces / sizeof *pieces };
+    struct random random;
+    struct buffer out = {0};
+    random_init(&random, test_seed());
+    for (unsigned round = 0; round < test_rounds(3000); round++) {
+        char texts[WORDS][200];
+        struct bytes words[WORDS];
+        for (size_t i = 0; i < WORDS; i++) {
+            size_t length = 0;
+            for (uint64_t left = random_below(&random, 12); left > 0; left--) {
+                const char *piece = pieces[random_below(&random, PIECES_COUNT - (i % 2 == 0))];
+                length +=
+                    (size_t)snprintf(texts[i] + length, sizeof texts[i] - length, "%s", piece);
+            }
+            words[i] = bytes_of(texts[i], length);
+        }
+        struct event event = store_words(&out, words, WORDS);
+        ck_assert(fields_are_in(&event));
+    }
+    buffer_deinit(&out);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("fields");
@@ -147,5 +175,6 @@ int main(void)
     suite_add(suite, refuses_a_binary_name);
     suite_add(suite, reads_the_json_of_other_producers);
     suite_add(suite, leaves_the_reply_alone_for_other_data);
+    suite_add(suite, returns_any_mix_of_escapes_and_text);
     return check_main(suite);
 }
