@@ -347,7 +347,7 @@ void group_repeat_checkpoint(struct group *group, struct instant now);
 
 // Whether all that was done and all records are in a checkpoint, or in one that is being written.
 bool group_is_saved(const struct group *group);
-// The same, and the reader has not come far since.
+// The same, and the reader has not come far since, or the group is paused.
 bool group_is_covered(const struct group *group);
 
 // Another coordinator's checkpoint has come: what is done there is not handed out here any more.

@@ -166,10 +166,12 @@ void due_done(struct group *group, uint64_t count, struct instant now)
     group->uncovered += count;
 }
 
-// Whether a failover would read much again of which nothing, or little, matched.
+// Whether a failover would read much again of which nothing, or little, matched. A paused group
+// leaves that to the coordinator, whose newer tail its checkpoint could outrank.
 static bool has_passed_far(const struct group *group)
 {
-    return group->passed >= (group->is_flushing ? PASSED_LET_GO_MAX : PASSED_MAX);
+    return group->is_flushing ? group->passed >= PASSED_LET_GO_MAX
+                              : group->passed >= PASSED_MAX && !group->is_paused;
 }
 
 // Each checkpoint repeats a range for every pending entry of a Redis group, and such entries may
@@ -251,7 +253,7 @@ bool group_is_saved(const struct group *group)
 
 bool group_is_covered(const struct group *group)
 {
-    return group_is_saved(group) && group->passed < PASSED_LET_GO_MAX;
+    return group_is_saved(group) && (group->passed < PASSED_LET_GO_MAX || group->is_paused);
 }
 
 void due_flush(struct group *group)

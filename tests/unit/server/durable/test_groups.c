@@ -130,6 +130,27 @@ START_TEST(a_long_way_without_a_match_is_not_read_again)
 }
 END_TEST
 
+// The members would get that checkpoint only after the next start, and take its old tail for news.
+START_TEST(a_group_that_was_handed_over_writes_no_checkpoint_for_what_it_has_passed)
+{
+    struct taker taker;
+    open_group(want_others);
+    taker_attach(&fixture, &taker, 100);
+    groups_resign(groups_of(&fixture));
+    cluster_settle(&fixture);
+    ck_assert(groups_are_handed_over(groups_of(&fixture)));
+    for (unsigned i = 0; i < 17; i++) {
+        produce(&fixture, 4096);
+    }
+    uint64_t before = held(&fixture);
+    service_shut_down(fixture.nodes[0].service);
+    cluster_settle(&fixture);
+    ck_assert_uint_eq(held(&fixture), before);
+    taker_deinit(&taker);
+    groups_close(&fixture);
+}
+END_TEST
+
 START_TEST(what_did_not_match_is_shown_as_passed)
 {
     struct taker taker;
@@ -766,6 +787,7 @@ int main(void)
     suite_add(suite, a_group_writes_its_last_checkpoint_when_the_last_consumer_leaves);
     suite_add(suite, unacknowledged_events_cost_a_checkpoint_only_when_they_fail);
     suite_add(suite, a_long_way_without_a_match_is_not_read_again);
+    suite_add(suite, a_group_that_was_handed_over_writes_no_checkpoint_for_what_it_has_passed);
     suite_add(suite, what_did_not_match_is_shown_as_passed);
     suite_add(suite, a_reset_while_a_checkpoint_is_on_its_way_begins_anew);
     suite_add(suite, a_reset_with_fewer_consumers_ends_those_that_are_too_many);
