@@ -103,8 +103,7 @@ paths:
           schema: {type: string, default: 15s, examples: [1s]}
         - name: parent
           in: query
-          description: >-
-            Only events with this parent. No index finds them, so add from=ID in a long log.
+          description: Only events with this parent.
           schema: {$ref: "#/components/schemas/Id"}
         - name: on-gone
           in: query

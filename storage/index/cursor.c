@@ -4,15 +4,18 @@
 //
 // A cursor is opened only when that promises to be cheaper than scanning the log: estimates say how
 // many chunks would be fetched, and the groups how many blocks looked at. The cost of the scan also
-// limits the walk through the names.
+// limits the walk through the names. A condition on attributes competes with both: if it is the
+// cheapest, the cursor passes its calls on to an attribute cursor.
 
 #include "storage/index/internal.h"
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
+#include "storage/index/attribute_cursor.h"
 
 enum {
     SELECTED_MAX = 4096,
@@ -27,12 +30,19 @@ enum {
 enum { COST_SCAN_EVENT = 50, COST_SCAN_CHUNK = 300, COST_HIT = 8000, COST_BLOCK = 1000 };
 enum { COST_NAME = 2000 }; // with its share of the estimate, the source and the first seek
 enum { COST_DECODED_HIT = 100 };
+// The simulator's logs are short and its attributes are common, but it must use their index.
+enum { COST_ATTRIBUTE_HIT = IS_CHECKED ? 200 : COST_HIT, COST_LOOKUP = IS_CHECKED ? 200 : 4000 };
+enum { COST_MATCH = 100 }; // of an event's attributes, in a scan
+
+enum { BACKWARD_LAG_MAX = IS_CHECKED ? 64 : 1 << 16 }; // events
 
 struct index_cursor {
     struct index *index;
     uint32_t generation;
     struct index_view *view;
-    struct version_vector watermark; // of the selection; the view may be newer
+    struct version_vector watermark;     // of the selection; the view may be newer
+    struct attribute_cursor *attributes; // NULL: the hits are those of the names
+    uint64_t attributes_ns;              // while opening: what that cursor would cost
     struct source_read read;
     struct index_source *sources;
     uint32_t sources_count;
@@ -63,8 +73,9 @@ static uint64_t whole_scan_cost(const struct index_state *state, struct index_sc
 }
 
 // The search for names may cost about as much as the scan that it is meant to save.
-static struct selection_limits limits_of(const struct index_state *state, struct index_scan scan)
+static struct selection_limits limits_of(const struct index_cursor *cursor, struct index_scan scan)
 {
+    const struct index_state *state = &cursor->view->state;
     uint64_t examined = scan.selection
                             ? whole_scan_cost(state, scan) / COST_NAME * EXAMINED_PER_SELECTED
                             : state->events / EXAMINED_EVENTS;
@@ -73,10 +84,14 @@ static struct selection_limits limits_of(const struct index_state *state, struct
         .examined_max = examined > EXAMINED_MIN ? examined : EXAMINED_MIN,
         .may_pause = scan.selection != NULL,
     };
-    if (scan.is_ruled_out || scan.counters == 0 || scan.counters >= state->events) {
+    if (!cursor->attributes &&
+        (scan.is_ruled_out || scan.counters == 0 || scan.counters >= state->events)) {
         return limits;
     }
-    uint64_t names = whole_scan_cost(state, scan) / state->events * scan.counters / COST_NAME;
+    uint64_t names =
+        (cursor->attributes ? cursor->attributes_ns
+                            : whole_scan_cost(state, scan) / state->events * scan.counters) /
+        COST_NAME;
     names = names > PATTERNS_MAX ? names : PATTERNS_MAX;
     if (names < limits.selected_max) {
         limits.selected_max = names;
@@ -152,7 +167,11 @@ static int decide(const struct index_cursor *cursor, const struct selected *sele
             selection->hits / scan.step_hits *
             (selection->count * (uint64_t)COST_NAME + selection->hits / windows * COST_DECODED_HIT);
     }
-    return merge > whole_scan_cost(state, scan) ? INDEX_SCAN : 0;
+    if (!cursor->attributes) {
+        return merge > whole_scan_cost(state, scan) ? INDEX_SCAN : 0;
+    }
+    const uint64_t shares = scan.counters > 0 ? MAX(state->events / scan.counters, 1) : 1;
+    return merge / shares > cursor->attributes_ns ? INDEX_SCAN : 0;
 }
 
 static int add_tail_hits(struct index_cursor *cursor, const struct selected *selection)
@@ -214,7 +233,7 @@ static int add_sources(struct index_cursor *cursor, const struct selected *selec
 static int cursor_build(struct index_cursor *cursor, const struct filter *filter,
                         struct index_scan scan, struct index_selection *names)
 {
-    const struct selection_limits limits = limits_of(&cursor->view->state, scan);
+    const struct selection_limits limits = limits_of(cursor, scan);
     int result = index_select(cursor->index, cursor->view, filter, limits, names);
     if (result != 0) {
         return result;
@@ -233,6 +252,73 @@ static int cursor_build(struct index_cursor *cursor, const struct filter *filter
     return result != 0 ? result : version_vector_copy(&cursor->watermark, &names->watermark);
 }
 
+// Counts the events between the bounds that the index has for names, but not for attributes.
+static uint64_t attributes_lag(const struct index_cursor *cursor, struct index_scan scan)
+{
+    const struct version_vector *watermark = attribute_cursor_watermark(cursor->attributes);
+    uint64_t lag = 0;
+    for (uint32_t i = 0; i < scan.upper->count; i++) {
+        const uint16_t actor = scan.upper->entries[i].actor;
+        const uint64_t lower = scan.lower ? version_vector_get(scan.lower, actor) : 0;
+        const uint64_t covered = version_vector_get(watermark, actor);
+        const uint64_t named = version_vector_get(&cursor->view->state.vector, actor);
+        const uint64_t end = MIN(scan.upper->entries[i].counter, named);
+        lag += end - MIN(end, MAX(lower, covered));
+    }
+    return MIN(lag, cursor->view->state.events);
+}
+
+// Opens an attribute cursor, if that promises to be cheaper than the scan. It is also kept for a
+// value that appears only late, because a short read would scan most of the log. A backward read
+// would begin by scanning all the lag, so it must be short.
+static int consider_attributes(struct index_cursor *cursor, const struct filter *filter,
+                               struct index_scan scan)
+{
+    struct attribute_estimate estimate;
+    int err = attribute_cursor_open(cursor->index, filter, scan, &cursor->attributes, &estimate);
+    if (err || !cursor->attributes) {
+        return err;
+    }
+    const struct index_state *state = &cursor->view->state;
+    const uint64_t event_ns =
+        COST_MATCH + (state->events > 0 ? whole_scan_cost(state, scan) / state->events : 0);
+    const uint64_t events = scan.counters > 0 ? MIN(scan.counters, UINT32_MAX) : state->events + 1;
+    const uint64_t scan_ns = MIN(events, state->events + BACKWARD_LAG_MAX) * event_ns;
+    const uint64_t lag = attributes_lag(cursor, scan);
+    const uint64_t cost_ns =
+        estimate.lookups * COST_LOOKUP + estimate.hits * COST_ATTRIBUTE_HIT + lag * event_ns;
+    const bool is_better =
+        cost_ns < scan_ns || scan.is_ruled_out || (scan.lower && estimate.begins_empty);
+    cursor->attributes_ns = scan.is_ruled_out ? cost_ns : MIN(cost_ns, scan_ns);
+    if (!is_better || (!scan.lower && lag > BACKWARD_LAG_MAX)) {
+        attribute_cursor_close(cursor->attributes);
+        cursor->attributes = NULL;
+    }
+    return 0;
+}
+
+// Chooses the cheapest of the names, a condition and the scan.
+static int cursor_choose(struct index_cursor *cursor, const struct filter *filter,
+                         struct index_scan scan, struct index_selection *names)
+{
+    if (!scan.upper) {
+        return cursor_build(cursor, filter, scan, names);
+    }
+    int result = consider_attributes(cursor, filter, scan);
+    if (result != 0) {
+        return result;
+    }
+    scan.is_ruled_out &= !cursor->attributes;
+    result = filter_is_every_name(filter) ? INDEX_SCAN : cursor_build(cursor, filter, scan, names);
+    if (result == INDEX_SCAN && cursor->attributes) {
+        return version_vector_copy(&cursor->watermark,
+                                   attribute_cursor_watermark(cursor->attributes));
+    }
+    attribute_cursor_close(cursor->attributes);
+    cursor->attributes = NULL;
+    return result;
+}
+
 static int cursor_open(struct index *index, const struct filter *filter, struct index_scan scan,
                        struct index_cursor **cursor_out, struct version_vector *watermark_out)
 {
@@ -247,7 +333,7 @@ static int cursor_open(struct index *index, const struct filter *filter, struct 
     cursor->read.view = cursor->view;
     cursor->may_pause = scan.selection != NULL;
     struct index_selection own = {0};
-    int result = cursor_build(cursor, filter, scan, scan.selection ? scan.selection : &own);
+    int result = cursor_choose(cursor, filter, scan, scan.selection ? scan.selection : &own);
     index_read_end(index);
     index_selection_deinit(&own);
     if (result == 0) {
@@ -261,10 +347,19 @@ static int cursor_open(struct index *index, const struct filter *filter, struct 
     return 0;
 }
 
+bool index_may_serve(const struct filter *filter)
+{
+    uint32_t attributes_count = 0;
+    if (filter) {
+        (void)filter_attribute_matches(filter, &attributes_count);
+    }
+    return filter && (attributes_count > 0 || !filter_is_every_name(filter));
+}
+
 int index_cursor_open(struct index *index, const struct filter *filter, struct index_scan scan,
                       struct index_cursor **cursor_out, struct version_vector *watermark_out)
 {
-    if (!filter || filter_is_every_name(filter)) {
+    if (!index_may_serve(filter) || (filter_is_every_name(filter) && !scan.upper)) {
         return INDEX_SCAN;
     }
     return cursor_open(index, filter, scan, cursor_out, watermark_out);
@@ -287,6 +382,7 @@ void index_cursor_close(struct index_cursor *cursor)
         index_source_deinit(&cursor->sources[i]);
     }
     free(cursor->sources);
+    attribute_cursor_close(cursor->attributes);
     version_vector_deinit(&cursor->watermark);
     buffer_deinit(&cursor->tail_hits);
     buffer_deinit(&cursor->pending);
@@ -294,6 +390,11 @@ void index_cursor_close(struct index_cursor *cursor)
     buffer_deinit(&cursor->read.value);
     index_view_release(cursor->index, cursor->view);
     free(cursor);
+}
+
+bool index_cursor_matches_names(const struct index_cursor *cursor)
+{
+    return cursor->attributes == NULL;
 }
 
 // --- Moving --------------------------------------------------------------------------------------
@@ -371,6 +472,10 @@ static int cursor_seek(struct index_cursor *cursor, uint64_t first, enum index_d
     cursor->read.direction = direction;
     cursor->windows_count = 0;
     cursor->is_placed = true;
+    if (cursor->attributes) {
+        cursor->failed = attribute_cursor_seek(cursor->attributes, first, direction);
+        return cursor->failed;
+    }
     buffer_clear(&cursor->pending);
     cursor->failed = pending_add(cursor, &cursor->tail_hits);
     for (uint32_t i = 0; !cursor->failed && i < cursor->sources_count; i++) {
@@ -432,6 +537,11 @@ static bool must_pause(const struct index_cursor *cursor)
 static int cursor_take(struct index_cursor *cursor, struct index_hit *hit_out)
 {
     const enum index_direction direction = cursor->read.direction;
+    if (cursor->attributes && !cursor->failed) {
+        int result = attribute_cursor_take(cursor->attributes, hit_out);
+        cursor->failed = MIN(result, 0);
+        return result;
+    }
     while (!cursor->failed) {
         struct index_hit hit;
         while (pending_take(cursor, &hit)) {
@@ -483,4 +593,7 @@ int index_cursor_previous(struct index_cursor *cursor, struct index_hit *hit_out
 void index_cursor_continue(struct index_cursor *cursor)
 {
     cursor->read.places_count = 0;
+    if (cursor->attributes) {
+        attribute_cursor_continue(cursor->attributes);
+    }
 }

@@ -125,6 +125,15 @@ static int begin_anew(struct index *index)
     return err ? err : begin_at_state(index);
 }
 
+// The attributes must forget the old disk even after an error. Returns the first error.
+static int reload_attributes(struct index *index, int err, struct reason *reason)
+{
+    if (index_attributes_reload(index) != 0 && !err) {
+        return reason_set(reason, ERR_MEMORY, "%s", err_text(ERR_MEMORY));
+    }
+    return err;
+}
+
 int index_reset(struct index *index, struct reason *reason)
 {
     pthread_rwlock_wrlock(&index->disk_lock);
@@ -136,6 +145,7 @@ int index_reset(struct index *index, struct reason *reason)
         err = begin_anew(index);
         err = err ? reason_set(reason, err, "%s", err_text(err)) : 0;
     }
+    err = reload_attributes(index, err, reason);
     index->failed = err;
     pthread_rwlock_unlock(&index->disk_lock);
     return err;
@@ -151,6 +161,7 @@ int index_replace(struct index *index, struct disk *spare, struct reason *reason
         err = err ? err : index_resume(index);
         err = err ? reason_set(reason, err, "%s", err_text(err)) : 0;
     }
+    err = reload_attributes(index, err, reason);
     index->failed = err;
     pthread_rwlock_unlock(&index->disk_lock);
     return err;
@@ -266,6 +277,7 @@ int index_open(struct disk *disk, uint64_t memory_bytes_max, uint64_t seed,
     index->place_events_max = PLACE_EVENTS_MAX;
     index->known = NO_TABLE;
     index->fresh = NO_TABLE;
+    attribute_index_init(&index->attributes, memory_bytes_max);
     pthread_mutex_init(&index->lock, NULL);
     disk_lock_init(&index->disk_lock);
     index->scratch.batch = disk_batch_new(disk);
@@ -311,6 +323,7 @@ void index_close(struct index *index)
     buffer_deinit(&index->census.next);
     index_rows_deinit(&index->rows);
     emptied_deinit(&index->emptied);
+    attribute_index_deinit(&index->attributes);
     struct part_scratch *scratch = &index->scratch;
     free(scratch->events[0]);
     free(scratch->events[1]);
@@ -368,7 +381,7 @@ void index_account(struct index *index)
                      scratch->touches_capacity * sizeof *scratch->touches +
                      scratch->shared.sections.capacity + scratch->own.sections.capacity +
                      scratch->value.capacity + row_tail_bytes(index->rows.tail) +
-                     key_table_bytes(&index->rows.keys);
+                     key_table_bytes(&index->rows.keys) + attribute_index_bytes(&index->attributes);
     for (uint32_t i = 0; i < index->view->segments_count; i++) {
         const struct tail_segment *segment = index->view->segments[i];
         bytes += segment->events_count * sizeof *segment->events +

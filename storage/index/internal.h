@@ -6,6 +6,7 @@
 #include <stdatomic.h>
 
 #include "storage/disk/disk.h"
+#include "storage/index/attribute_state.h"
 #include "storage/index/index.h"
 #include "storage/index/key_table.h"
 #include "storage/index/name_table.h"
@@ -233,6 +234,7 @@ struct index {
     struct system_names system_names;
     struct emptied_names emptied;
     struct index_rows rows;
+    struct attribute_index attributes;
     _Atomic uint64_t ordinal;
     _Atomic uint64_t namespaces;
     _Atomic uint64_t memory_bytes;

@@ -22,6 +22,7 @@ struct chunk_names {
     struct hash128 hashes[CHUNK_EVENTS_MAX];
     uint32_t bytes[CHUNK_EVENTS_MAX];
     bool may_have_local_keys;
+    bool has_attributes;
     uint64_t repeated; // bit i: the name of i - 1
     struct shared_name shared[CHUNK_EVENTS_MAX];
 };
@@ -34,10 +35,12 @@ static void parse_chunk(const struct index *index, const struct chunk_header *he
     names->repeated = 0;
     names->count = 0;
     names->may_have_local_keys = false;
+    names->has_attributes = false;
     for (uint8_t place = 0; place < count; place++) {
         struct event event;
         event_next_trusted(&body, &event);
         names->may_have_local_keys |= event_may_have_local_key(&event);
+        names->has_attributes |= event.attributes.length > 0;
         if (gone >> place & 1) {
             continue;
         }
@@ -119,6 +122,10 @@ static int append_chunk(struct index *index, const struct chunk_header *header, 
     err = append_events(index, &names);
     err = err ? err : index_rows_add(index, header, body, names.may_have_local_keys);
     err = err ? err : version_vector_raise(&added->vector, header->actor, chunk_last(header));
+    if (!err) {
+        err = names.has_attributes ? index_attributes_add(index, header, body)
+                                   : index_attributes_add_bare(index, header);
+    }
     if (err || names.count == 0) {
         return err;
     }

@@ -8,6 +8,7 @@
 
 #include <assert.h>
 
+#include "storage/index/attribute_index.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"
 
@@ -86,7 +87,8 @@ static void begin_second(struct store *store)
     if (disk_open_spare(store->index_disk, &store->indexer->rebuild.disk, &why)) {
         give_up(store, why.text);
     } else if (index_open(store->indexer->rebuild.disk, store->config.index_bytes_max / 2,
-                          store->config.seed, &store->indexer->rebuild.index, &why)) {
+                          store->config.seed, &store->indexer->rebuild.index, &why) ||
+               index_attributes_open_like(store->indexer->rebuild.index, store->index)) {
         give_up(store, err_text(ERR_MEMORY));
     } else if (index_has_failed(store->indexer->rebuild.index)) {
         give_up(store, why.text);
@@ -211,6 +213,23 @@ static bool has_passed_chunks(struct store *store)
     return has_some;
 }
 
+// Lets the attributes follow, and writes both tails once everything is added. Returns 0,
+// HAS_CAUGHT_UP or an error; `added` is the outcome of add_some.
+static int finish_step(struct store *store, int added)
+{
+    struct index *index = store->indexer->rebuild.index;
+    bool has_worked = false;
+    int err = attribute_follower_step(store, index, true, &has_worked);
+    if (err || has_worked || added != HAS_CAUGHT_UP) {
+        return err;
+    }
+    err = index_write_tail(index);
+    if (!err) {
+        err = index_attributes_write_all(index);
+    }
+    return err ? err : HAS_CAUGHT_UP;
+}
+
 bool index_rebuild_step(struct store *store)
 {
     if (!store_has_index(store) || atomic_load(&store->indexer->is_broken)) {
@@ -226,10 +245,7 @@ bool index_rebuild_step(struct store *store)
     store_begin_reading(store);
     int result = add_some(store);
     store_end_reading(store);
-    if (result == HAS_CAUGHT_UP) {
-        int err = index_write_tail(store->indexer->rebuild.index);
-        result = err ? err : result;
-    }
+    result = result < 0 ? result : finish_step(store, result);
     if (result >= 0 &&
         (result == HAS_CAUGHT_UP || index_wants_flush(store->indexer->rebuild.index))) {
         int err = index_flush(store->indexer->rebuild.index, result == HAS_CAUGHT_UP);

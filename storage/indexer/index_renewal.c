@@ -3,6 +3,7 @@
 // What damages an index again and again must not keep the disk busy: from the second time on the
 // thread rests before, longer each time.
 #include "proto/base/limits.h"
+#include "storage/index/attribute_index.h"
 #include "storage/index/rows.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/removal/gone.h"
@@ -128,6 +129,9 @@ int store_open_index(struct store *store, bool is_other_log)
     struct reason why;
     int result = index_open(store->index_disk, store->config.index_bytes_max, store->config.seed,
                             &store->index, &why);
+    if (result == 0) {
+        result = index_attributes_open(store->index, store->config.unindexed_attributes);
+    }
     if (result != 0) {
         return result;
     }

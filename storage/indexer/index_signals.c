@@ -66,6 +66,13 @@ bool indexer_is_broken(const struct store *store)
     return atomic_load(&store->indexer->is_broken);
 }
 
+// The second half of the reserve is for the log alone, or for others.
+bool indexer_has_room_for_part(struct store *store)
+{
+    struct disk *disk = store->config.is_read_only ? store->index_disk : store->log;
+    return disk_free_bytes(disk) >= store->config.reserve_bytes / 2;
+}
+
 bool indexer_lacks_room(const struct store *store)
 {
     return atomic_load(&store->indexer->lacks_room);

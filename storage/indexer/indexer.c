@@ -435,13 +435,6 @@ static void indexer_count_system_names(struct store *store)
     }
 }
 
-// The second half of the reserve is for the log alone, or for others.
-static bool has_room_for_part(struct store *store)
-{
-    struct disk *disk = store->config.is_read_only ? store->index_disk : store->log;
-    return disk_free_bytes(disk) >= store->config.reserve_bytes / 2;
-}
-
 // A flush of less than a part stays in memory, so a full disk does not prevent it.
 static bool indexer_flush(struct store *store)
 {
@@ -449,7 +442,7 @@ static bool indexer_flush(struct store *store)
     store->indexer->is_flush_due = false;
     store->indexer->flush_due = (struct timespec){0};
     bool writes_part = index_wants_flush(store->index);
-    bool lacks_room = writes_part && !has_room_for_part(store);
+    bool lacks_room = writes_part && !indexer_has_room_for_part(store);
     atomic_store(&store->indexer->lacks_room, lacks_room);
     if (lacks_room || (writes_part && store_sync_sweep(store) != 0)) {
         store->indexer->must_retry = true;
@@ -594,6 +587,24 @@ static bool indexer_list_numbered(struct store *store)
     return !listing->is_done;
 }
 
+// Requests wait for names and rows, so old chunks are fetched only while those have nothing to do.
+static bool indexer_step_attributes(struct store *store, bool has_added)
+{
+    const bool may_fetch = !has_added || index_added_ordinal(store->index) >= store_ordinal(store);
+    bool has_worked = false;
+    int err = store_has_index(store)
+                  ? attribute_follower_step(store, store->index, may_fetch, &has_worked)
+                  : 0;
+    if (err == ERR_MEMORY) {
+        store->indexer->must_retry = true;
+        return false;
+    }
+    if (err) {
+        store_lose_index(store, err);
+    }
+    return has_worked;
+}
+
 bool store_step_index(struct store *store)
 {
     bool is_listing = indexer_list_numbered(store);
@@ -602,6 +613,7 @@ bool store_step_index(struct store *store)
         (void)indexer_flush(store); // the second index shows events that the first had not flushed
     }
     bool has_worked = indexer_step(store);
+    has_worked |= indexer_step_attributes(store, has_worked);
     bool has_surveyed = index_survey_step(store);
     if (!has_surveyed) {
         indexer_count_system_names(store);

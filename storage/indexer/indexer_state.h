@@ -68,6 +68,17 @@ int indexer_load_passed(struct store *store) MUST_CHECK;
 // Reads that wait for the index go on, if they can now.
 void indexer_flushed(struct store *store);
 
+// --- index_signals.c ---------------------------------------------------------------------------
+
+bool indexer_has_room_for_part(struct store *store);
+
+// --- attribute_follower.c ----------------------------------------------------------------------
+
+// Writes some of the index's attributes, or adds some chunks that they lack. Sets *has_worked if it
+// got further. After ERR_MEMORY it can be called again; other errors mean a damaged index.
+int attribute_follower_step(struct store *store, struct index *index, bool may_fetch,
+                            bool *has_worked) MUST_CHECK;
+
 // --- index_renewal.c ---------------------------------------------------------------------------
 
 // A step towards a new one. False: there is nothing to do but wait.

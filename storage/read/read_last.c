@@ -255,6 +255,7 @@ static int backward_open_index(struct backward *backward, struct index_scan scan
     struct store *store = backward->store;
     const struct read *read = backward->read;
     scan.selection = &backward->selection;
+    scan.upper = &read->upper;
     int result = index_open_with_passed(store, read->filter, scan, &backward->cursor,
                                         &backward->watermark, &backward->passed);
     if (result != 0) {
@@ -390,8 +391,8 @@ static bool is_passed(const struct backward *backward, const struct index_hit *h
     return false;
 }
 
-// The index answers for names alone: what else the filter wants is in the chunk. The index also
-// still names removed events.
+// Only the chunk can tell whether an event meets the conditions. The index also still names
+// removed events.
 static int backward_add_hit(struct backward *backward, const struct index_hit *hit)
 {
     uint64_t emptied = version_vector_get(&backward->emptied, hit->actor);

@@ -184,9 +184,11 @@ static int source_open_iterators(struct chunk_source *source, const struct filte
     if (result == 0) {
         result = disk_iterator_open(store->log, LOG_CHUNKS, DISK_READ_SCAN, &source->chunks);
     }
-    if (result == 0 && filter != NULL && !filter_is_every_name(filter) && store->index != NULL) {
+    if (result == 0 && index_may_serve(filter) && store->index != NULL) {
         struct index_scan scan = index_scan_between(store, &source->lower, &source->upper);
         scan.selection = source->waypoint ? &source->waypoint->selection : NULL;
+        scan.lower = &source->lower;
+        scan.upper = &source->upper;
         result = index_open_with_passed(store, filter, scan, &source->cursor, &source->watermark,
                                         &source->passed);
         if (result == INDEX_SCAN) {
@@ -306,7 +308,7 @@ int source_open(struct store *store, const struct filter *filter,
 int source_open_read(struct store *store, struct read *read, const struct version_vector *lower,
                      bool skips_index, struct chunk_source **source_out)
 {
-    if (read->filter == NULL || filter_is_every_name(read->filter) || skips_index) {
+    if (!index_may_serve(read->filter) || skips_index) {
         return source_open(store, NULL, lower, &read->upper, read->view.hides_by, source_out);
     }
     if (waypoint_prepare(read)) {
@@ -630,6 +632,7 @@ static int hits_settle(struct chunk_source *source, struct reason *reason)
         return result;
     }
     source->hit_ready = true;
+    source->is_hit_exact = !source->is_passed && index_cursor_matches_names(source->cursor);
     if (source->is_passed) {
         source->passed_at += sizeof(struct damaged_chunk);
     } else {
@@ -676,7 +679,7 @@ int source_current(struct chunk_source *source, struct source_chunk *chunk_out,
                                            .chunk = source->hit_bytes,
                                            .inside = positions & source->hit.positions,
                                            .hidden = source->hit_hidden,
-                                           .is_exact_match = !source->is_passed};
+                                           .is_exact_match = source->is_hit_exact};
     } else {
         *chunk_out =
             (struct source_chunk){.header = source->scan_header,

@@ -1,5 +1,5 @@
 // Chunks of the log in order of their keys (first counter, actor): those that hold events above
-// one vector and inside another, and, with a filter that few namespaces match, only those that
+// one vector and inside another, and, with a filter that few events match, only those that
 // hold matching events. What a canonical read is made of.
 #pragma once
 

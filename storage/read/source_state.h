@@ -34,6 +34,7 @@ struct chunk_source {
     bool must_seek; // behind it
     struct buffer scan_chunk;
     bool hit_ready;
+    bool is_hit_exact; // the names at its positions match
     bool hits_ended;
     bool has_hits_paused; // in the last source_current
     struct index_hit hit;

@@ -67,6 +67,7 @@ TABLE = {
     + ["storage/indexer/indexer.h", "storage/causal/holdback.h", "storage/causal/relayed_events.h"]
     + removal("gone", "gone_records", "hidden", "sweep", "sweep_state", "timer_lists", "ttl_list"),
     "storage/indexer": PART_OF_LOG
+    + ["storage/index/attribute_index.h"]
     + ["storage/read/readers.h", "storage/read/remaining.h"]  # a doubled key's event may be gone
     + removal("gone"),
     "storage/read": PART_OF_LOG

@@ -213,6 +213,7 @@ unit_tests += {
   'storage': {
     'dependencies': [storage],
     'names': [
+      'attribute_index',
       'disk/disk',
       'disk/disk_memory',
       'disk/disk_rocksdb',

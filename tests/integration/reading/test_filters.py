@@ -123,6 +123,22 @@ def a_cursor_passes_what_does_not_match(folder):
 
 
 @test
+def reads_are_the_same_whichever_attributes_the_index_leaves_out(folder):
+    server = Server(folder, start=False)
+    count = 0
+    for unindexed in ("us*,note", "*", "type", ""):
+        server.env = {"WEIR_UNINDEXED_ATTRIBUTES": unindexed}
+        server.start()
+        produce(server, range(count, count + COUNT))
+        count += COUNT
+        expected = matching(range(count), user="3", type="new")
+        for options, first in (((), 0), (("--last", "5"), -5)):
+            found = server.events("--attr", "user=3", "--attr", "type=new", *options)
+            expect_equal([made["data"] for made in found], expected[first:], unindexed)
+        server.stop()
+
+
+@test
 def a_time_leaves_out_what_is_older(folder):
     server = Server(folder)
     produce(server, range(30))

@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """One data directory goes back and forth between the last release and this version."""
 
+import json
 import re
 
 from harness.released import Programs
@@ -44,6 +45,31 @@ def only_going_back_from_wide_places_rebuilds_the_index(folder: str) -> None:
     expect_equal(visit(node, old, ids), ["unknown format or protocol version"], "going back")
     expect_equal(visit(node, SERVER, ids), [], "the third upgrade")
     node.stop(30)
+
+
+def produce_of_users(node: Server) -> list[str]:
+    """Produces a part's events with 1,000 users, and returns the ids of user 7."""
+    lines = [json.dumps({"data": "x", "attributes": {"user": str(i)}}) + "\n" for i in range(1000)]
+    text = "".join(lines) * (PART_EVENTS // 1000 + 1)
+    ids: list[str] = node.weir("produce", "-n", "/a", "--json", "-", stdin=text, seconds=60).lines
+    return ids[7::1000]
+
+
+@slow_test
+def reads_by_attribute_get_the_events_of_both_versions(folder: str) -> None:
+    old = Programs().server
+    node = Server(folder, start=False)
+    ids: list[str] = []
+    # A part of this version would have wide places, and the last release would empty the index.
+    for program, produces in ((old, True), (SERVER, False), (old, True), (SERVER, True)):
+        node.program = program
+        node.start()
+        expect_equal([event["id"] for event in node.events("--attr", "user=7")], ids, "at once")
+        ids += produce_of_users(node) if produces else []
+        wait_until(lambda: node.status()["index_behind"] == 0, "the index catches up", 60)
+        expect_equal([event["id"] for event in node.events("--attr", "user=7")], ids, "later")
+        expect_equal(re.findall(r"being rebuilt.*", node.process.stderr.text()), [], "rebuilds")
+        node.stop(30)
 
 
 if __name__ == "__main__":

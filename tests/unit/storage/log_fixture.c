@@ -139,10 +139,18 @@ static struct model_event random_event(struct log_fixture *fixture)
     return event;
 }
 
-static void encode_attributes(struct buffer *out, const struct model_event *event)
+void fixture_encode_attributes(const struct log_fixture *fixture, struct buffer *out,
+                               const struct model_event *event)
 {
-    struct attribute attributes[3];
+    struct attribute attributes[4];
+    struct event_id parent = {0};
+    uint8_t user[4];
     size_t count = 0;
+    if (fixture->users_count > 0) {
+        store_be32(user, event->number % fixture->users_count);
+        attributes[count++] = (struct attribute){bytes_of_text("user"), bytes_of(user, 4), false};
+        parent = (struct event_id){.counter = (uint64_t)event->number + 1, .actor = 1};
+    }
     for (char type = 'a'; type <= 'd'; type++) {
         static const char types[] = "abcd";
         if (fixture_has_type(event, type)) {
@@ -152,7 +160,7 @@ static void encode_attributes(struct buffer *out, const struct model_event *even
         }
     }
     if (count > 0) {
-        ck_assert_int_eq(attributes_append(out, attributes, count, (struct event_id){0}), 0);
+        ck_assert_int_eq(attributes_append(out, attributes, count, parent), 0);
     }
 }
 
@@ -164,7 +172,7 @@ static void encode_event(const struct log_fixture *fixture, struct buffer *out,
     int length = snprintf(data, sizeof data, "%u %0*u", event->number, (int)(event->number % 150),
                           event->number);
     if (fixture->has_attributes) {
-        encode_attributes(&attributes, event);
+        fixture_encode_attributes(fixture, &attributes, event);
     }
     ck_assert_int_eq(event_append(out, bytes_of_text(event->name), bytes_of(data, (size_t)length),
                                   buffer_bytes(&attributes)),

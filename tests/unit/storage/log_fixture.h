@@ -40,11 +40,12 @@ struct log_fixture {
     uint64_t now_ms;
     uint32_t number;
     unsigned names_count;
-    bool has_system;     // whether random work includes events of the system
-    bool has_attributes; // events have a type (fixture_has_type), and peers' clocks step back
-    bool has_thin_peers; // peers also send thin chunks and empty ranges
-    bool parks_reads;    // fixture_read_matching parks its read after each step
-    char wanted_type;    // what the checks expect: events with this type alone; 0: all
+    bool has_system;      // whether random work includes events of the system
+    bool has_attributes;  // events have a type (fixture_has_type), and peers' clocks step back
+    unsigned users_count; // if not 0, such events also have a user and a parent: see below
+    bool has_thin_peers;  // peers also send thin chunks and empty ranges
+    bool parks_reads;     // fixture_read_matching parks its read after each step
+    char wanted_type;     // what the checks expect: events with this type alone; 0: all
     uint64_t wanted_timestamp_min_ms; // and none before
     struct fixture_peer peers[FIXTURE_PEERS];
     struct model_removal *removals; // a list, the newest first
@@ -114,6 +115,11 @@ struct filter *fixture_filter(const char *pattern);
 // Whether the model's event has this type: an attribute of one letter, 'a' to 'd'. Some events have
 // none, some have two.
 bool fixture_has_type(const struct model_event *event, char type);
+
+// Appends the encoded attributes of a model's event. Its "user" is its number modulo `users_count`,
+// in four bytes, and its parent has the counter number + 1 and actor 1.
+void fixture_encode_attributes(const struct log_fixture *fixture, struct buffer *out,
+                               const struct model_event *event);
 
 // Whether it is what the fixture says is wanted, whatever its name; and the conditions that say so
 // to a filter or a request. `match` and the fixture must stay.
