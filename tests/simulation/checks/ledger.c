@@ -43,8 +43,8 @@ static void choose_definition(struct ledger *ledger)
     wanted_choose(&ledger->wanted, &ledger->random, true, ledger->world->wall_ms + WANTED_FROM_MS);
     memcpy(definition->entries, ledger->wanted.entries, sizeof ledger->wanted.entries);
     definition->entries_count = ledger->wanted.entries_count;
-    definition->attributes[0] = ledger->wanted.attribute;
-    definition->attributes_count = ledger->wanted.attribute_value != '\0';
+    memcpy(definition->attributes, ledger->wanted.attributes, sizeof ledger->wanted.attributes);
+    definition->attributes_count = ledger->wanted.attributes_count;
     definition->timestamp_min_ms = ledger->wanted.timestamp_min_ms;
     definition->is_stable_order = chance(ledger, 30);
     definition->key = (enum group_key_kind)random_below(&ledger->random, 4);

@@ -45,12 +45,15 @@ static void choose_conditions(struct wanted *wanted, struct random *random, uint
     static const char VALUES[] = "abcde";
     uint64_t kind = random_below(random, 4);
     if (kind < 2) {
-        const char *value = &VALUES[random_below(random, ATTRIBUTE_VALUES)];
-        wanted->attribute_value = *value;
-        wanted->attribute = (struct attribute_match){
-            .name = bytes_of_text(EVENT_ATTRIBUTE),
-            .value = bytes_of(value, 1),
-        };
+        const uint64_t first = random_below(random, ATTRIBUTE_VALUES);
+        wanted->attributes_count = first < 2 ? 2 : 1;
+        for (uint32_t i = 0; i < wanted->attributes_count; i++) {
+            wanted->attributes[i] = (struct attribute_match){
+                .name = bytes_of_text(EVENT_ATTRIBUTE),
+                .value = bytes_of(&VALUES[first + i], 1),
+                .is_any = wanted->attributes_count > 1,
+            };
+        }
     }
     if (kind > 0) {
         wanted->timestamp_min_ms = now_ms - random_below(random, 8000) + 2000;
@@ -79,8 +82,8 @@ void wanted_fill(const struct wanted *wanted, struct request_subscribe *subscrib
 {
     memcpy(subscribe->entries, wanted->entries, sizeof wanted->entries);
     subscribe->entries_count = wanted->entries_count;
-    subscribe->attributes[0] = wanted->attribute;
-    subscribe->attributes_count = wanted->attribute_value != '\0';
+    memcpy(subscribe->attributes, wanted->attributes, sizeof wanted->attributes);
+    subscribe->attributes_count = wanted->attributes_count;
     subscribe->timestamp_min_ms = wanted->timestamp_min_ms;
 }
 
@@ -96,9 +99,9 @@ void wanted_describe(const struct wanted *wanted, char *text, size_t length)
         at += (size_t)snprintf(text + at, length - at, ", %s leading dots",
                                wanted->dots == DOTS_SKIPPED ? "without" : "with");
     }
-    if (wanted->attribute_value != '\0' && at < length) {
-        at += (size_t)snprintf(text + at, length - at, ", with " EVENT_ATTRIBUTE "=%c",
-                               wanted->attribute_value);
+    for (uint32_t i = 0; i < wanted->attributes_count && at < length; i++) {
+        at += (size_t)snprintf(text + at, length - at, "%s " EVENT_ATTRIBUTE "=%c",
+                               i == 0 ? ", with" : " or", wanted->attributes[i].value.data[0]);
     }
     if (wanted->timestamp_min_ms > 0 && at < length) {
         snprintf(text + at, length - at, ", from time %" PRIu64 " on", wanted->timestamp_min_ms);

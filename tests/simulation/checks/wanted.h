@@ -18,8 +18,8 @@ struct wanted {
     uint32_t entries_count; // 0: everything
     enum dot_rule dots;     // of all its patterns
     bool has_name[NAMES_COUNT + 1];
-    struct attribute_match attribute;
-    char attribute_value; // '\0': any, or none
+    struct attribute_match attributes[2]; // two are alternatives
+    uint32_t attributes_count;
     uint64_t timestamp_min_ms;
 };
 
@@ -50,9 +50,13 @@ void event_append_attribute(uint32_t produce, uint32_t place, uint64_t ttl_ms, s
 
 static inline bool wanted_has(const struct wanted *wanted, const struct history_event *event)
 {
-    return wanted->has_name[event->name] && event->timestamp_ms >= wanted->timestamp_min_ms &&
-           (wanted->attribute_value == '\0' ||
-            event_attribute(event->produce, event->place) == wanted->attribute_value);
+    bool has_value = wanted->attributes_count == 0;
+    for (uint32_t i = 0; i < wanted->attributes_count; i++) {
+        has_value |= event_attribute(event->produce, event->place) ==
+                     (char)wanted->attributes[i].value.data[0];
+    }
+    return has_value && wanted->has_name[event->name] &&
+           event->timestamp_ms >= wanted->timestamp_min_ms;
 }
 
 // Whether what came is that event, with all that it was produced with.

@@ -34,7 +34,7 @@ static void add_selection(struct http_gateway *gateway, const struct request_sub
         text_add_escaped(target, subscribe->entries[i].text);
     }
     for (uint32_t i = 0; i < subscribe->attributes_count; i++) {
-        text_add(target, "&attr=");
+        text_add(target, "&%s=", subscribe->attributes[i].is_any ? "attr-any" : "attr");
         text_add_escaped(target, subscribe->attributes[i].name);
         text_add(target, "=");
         text_add_escaped(target, subscribe->attributes[i].value);
