@@ -1,7 +1,7 @@
-// `weir trace`: the ancestors of an event are fetched one by one. Its descendants come from one
-// scan of the later events: these arrive in the order of their ids, so a binary search finds a
-// parent. Other formats print each event when it is found; the tree for people is printed at the
-// end.
+// `weir trace`: the ancestors of an event are fetched one by one. Its descendants are looked up by
+// their parents, and then fetched in the order of their ids, so a binary search finds a parent. If
+// that takes too many reads, they come from one scan of the later events instead. Other formats
+// print each event when it is added; the tree for people is printed at the end.
 
 #include <stdlib.h>
 
@@ -13,6 +13,13 @@
 #include "proto/text/calendar.h"
 
 enum { TRACE_EVENTS_MAX = 100000, PREVIEW_BYTES = 60, INDENT_LEVELS_MAX = 32 };
+
+// Each lookup is a scan at a node that does not index parents, so there must be few.
+enum {
+    LOOKUPS_MAX = 64,
+    PARENTS_PER_LOOKUP = 16,
+    LOOKED_UP_MAX = LOOKUPS_MAX * PARENTS_PER_LOOKUP
+};
 
 struct options {
     enum format format;
@@ -41,7 +48,12 @@ struct trace {
     uint32_t count;
     uint32_t traced; // index
     struct buffer lines;
+    struct weir_id found[LOOKED_UP_MAX]; // the traced event and its descendants
+    uint32_t found_count;                // may exceed the array
+    uint64_t last_gone;
 };
+
+typedef int event_handler(struct trace *trace, const struct weir_event *event);
 
 static void set_id(void *input, const char *text, struct option_parser *parser)
 {
@@ -50,8 +62,7 @@ static void set_id(void *input, const char *text, struct option_parser *parser)
 }
 
 static const struct option_row rows[] = {
-    {"namespace", 'n', "PATTERN", NULL,
-     "Look for descendants only in these namespaces; this is faster. Repeatable",
+    {"namespace", 'n', "PATTERN", NULL, "Look for descendants only in these namespaces. Repeatable",
      AS_PATTERNS(struct options, patterns), .is_usual = true},
     {"output", 'o', "FORMAT", NULL,
      "human (a tree) or json; json has whole events, each after its parent (default: human)",
@@ -68,8 +79,7 @@ static const struct syntax trace_syntax = {
     .surplus = ": trace takes one id",
     .usage = "ID",
     .description = "Show the events that caused an event, and the events that it caused.",
-    .notes = "It follows the parents of events, and marks the event itself with *. To find the "
-             "descendants, it reads all later events.",
+    .notes = "It follows the parents of events, and marks the event itself with *.",
     .examples = {"weir trace 1042.1", "weir trace 1042.1 -n '/orders/**' -o json"},
 };
 
@@ -219,29 +229,31 @@ static int add_if_descendant(struct trace *trace, const struct weir_event *event
     return parent != NULL ? add_event(trace, event, (uint32_t)(parent - trace->nodes)) : 0;
 }
 
-static int add_descendants(struct trace *trace)
+// Reads the events after the traced one that have one of these parents, or all if `count` is 0.
+static int read_later(struct trace *trace, const struct weir_attribute *parents, size_t count,
+                      event_handler *handle)
 {
     const struct options *options = trace->options;
     const struct weir_subscribe_options scan = {
         .size = sizeof scan,
         .patterns = options->patterns.texts,
         .patterns_count = options->patterns.count,
+        .any_attributes = parents,
+        .any_attributes_count = count,
         .start = WEIR_START_AFTER_ID,
         .start_id = options->id,
         .stop = WEIR_STOP_NOW,
     };
     uint64_t subscription;
-    uint64_t last_gone = 0;
     const struct weir_notice *notice;
     int outcome = weir_subscribe(trace->weir, &scan, &subscription);
     while (outcome == 0 && (outcome = weir_wait_next(trace->weir, -1, &notice)) == 0) {
-        int status =
-            notice->kind == WEIR_NOTICE_EVENT ? add_if_descendant(trace, notice->event) : 0;
+        int status = notice->kind == WEIR_NOTICE_EVENT ? handle(trace, notice->event) : 0;
         if (status != 0) {
             return status;
         }
         if (notice->kind == WEIR_NOTICE_MARK && notice->mark->gone != NULL) {
-            gone_say(notice->mark->gone, &last_gone);
+            gone_say(notice->mark->gone, &trace->last_gone);
         }
         if (notice->kind == WEIR_NOTICE_END && notice->end->reason == WEIR_END_ERROR) {
             gone_say_error(notice->end->text);
@@ -252,6 +264,58 @@ static int add_descendants(struct trace *trace)
         }
     }
     return cli_waited(trace->cli, trace->weir, outcome);
+}
+
+static int note_found(struct trace *trace, const struct weir_event *event)
+{
+    if (trace->found_count < LOOKED_UP_MAX) {
+        trace->found[trace->found_count] = event->id;
+    }
+    return ++trace->found_count > TRACE_EVENTS_MAX ? fail_at_limit() : 0;
+}
+
+// Fills `found`, level by level. Sets *is_complete_out to false if the descendants are too many.
+static int look_up_descendants(struct trace *trace, bool *is_complete_out)
+{
+    uint32_t next = 0;
+    int status = 0;
+    trace->found[trace->found_count++] = trace->options->id;
+    for (unsigned i = 0; status == 0 && i < LOOKUPS_MAX && next < trace->found_count &&
+                         trace->found_count <= LOOKED_UP_MAX;
+         i++) {
+        uint8_t keys[PARENTS_PER_LOOKUP][EVENT_ID_KEY_LENGTH];
+        struct weir_attribute parents[PARENTS_PER_LOOKUP];
+        size_t count = 0;
+        for (; count < PARENTS_PER_LOOKUP && next < trace->found_count; count++) {
+            parents[count] = attribute_of_parent(trace->found[next++], keys[count]);
+        }
+        status = read_later(trace, parents, count, note_found);
+    }
+    *is_complete_out = next == trace->found_count;
+    return status;
+}
+
+static int compare_ids(const void *left, const void *right)
+{
+    return weir_id_compare(*(const struct weir_id *)left, *(const struct weir_id *)right);
+}
+
+static int add_descendants(struct trace *trace)
+{
+    bool is_complete;
+    int status = look_up_descendants(trace, &is_complete);
+    if (status != 0 || !is_complete) {
+        return status != 0 ? status : read_later(trace, NULL, 0, add_if_descendant);
+    }
+    qsort(trace->found, trace->found_count, sizeof *trace->found, compare_ids);
+    for (uint32_t i = 1; status == 0 && i < trace->found_count; i++) {
+        const struct weir_event *event;
+        status = fetch_event(trace, trace->found[i], &event);
+        if (status == 0 && event != NULL) {
+            status = add_if_descendant(trace, event);
+        }
+    }
+    return status;
 }
 
 // Very deep levels get their number instead of more indentation.

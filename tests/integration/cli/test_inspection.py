@@ -43,6 +43,21 @@ def trace_shows_ancestors_and_descendants_but_no_siblings(folder):
 
 
 @test
+def trace_is_the_same_for_a_few_descendants_and_for_very_many(folder):
+    server = Server(folder)
+    [root] = server.produce("/a", "root")
+    expected = [root]
+    for count in (40, 1100):  # lookups by parent, and then a scan
+        lines = "".join(f"{number}\n" for number in range(count))
+        options = ("-n", "/b", "-P", expected[-1], "--lines", "-")
+        expected += server.weir("produce", *options, stdin=lines).lines
+        server.produce("/b", "no")
+        expected.append(child(server, expected[-2], "/c", "below"))
+        events = server.weir("trace", root, "--output", "json").json_lines()
+        expect_equal([each["id"] for each in events], expected, "ids")
+
+
+@test
 def trace_ends_at_a_cycle_of_parents(folder):
     server = Server(folder)
     counter, actor = event_key(server.produce("/a", "before")[0])
