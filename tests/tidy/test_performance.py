@@ -1,17 +1,20 @@
 #!/usr/bin/env python3
 """The page of measurements: each ratio follows from its printed figures, only losses are bold, and
-no commit is named. The README's headline has the page's figures."""
+no commit is named. A package's range covers all its runs, which must be from two days. The README's
+headline has the page's figures."""
 
+import csv
 import re
 
 import tidy
 
-PAGE, README = "docs/performance.md", "README.md"
+PAGE, RECORD, README = "docs/performance.md", "docs/performance.tsv", "README.md"
 
 FIGURE = r"(\d[\d,.]*)"
 RATIO = r" \((\*\*)?([\d.]+)(?:\*\*)?\)"
 BESIDE = re.compile(FIGURE + RATIO)  # in another system's column
 PAIR = re.compile(f"{FIGURE} / {FIGURE}{RATIO}")  # weir's rate and the other's, in one cell
+END = re.compile(rf"(\*\*)?{FIGURE}")  # of a range
 COMMIT = re.compile(r"\b(?=\d*[a-f])(?=[a-f]*\d)[\da-f]{7,40}\b")
 HEADLINE = re.compile(
     r"stores ([\d.]+) million events a second in bulk, and replays ([\d.]+) million\. "
@@ -61,6 +64,22 @@ def check_headline(readme: str, rows: dict[str, list[str]]) -> list[str]:
     return [f"{README}: the headline must have the millions and ratios {figures}, as in {PAGE}"]
 
 
+def check_ranges(root: str, table: list[list[str]]) -> list[str]:
+    """The table has all figures of the record, in the same order."""
+    (_, _, *columns), *lines = csv.reader(tidy.read(root, RECORD).splitlines(), delimiter="\t")
+    found = []
+    for package, _, *cells in table[2:]:
+        for column, cell in enumerate(cells, 2):
+            runs = [line for line in lines if line[1] == package and line[column]]
+            figures = [number(run[column]) for run in runs]
+            is_repeated = len({run[0] for run in runs}) > 1
+            ends = sorted({min(figures), max(figures)}) if is_repeated else []
+            shown = [(number(text), bool(bold)) for bold, text in END.findall(cell)]
+            if shown != [(end, end < 1) for end in ends]:
+                found.append(f"{PAGE}: {RECORD} gives {package} {ends} for {columns[column - 2]}")
+    return found
+
+
 def check(root: str) -> list[str]:
     page = tidy.read(root, PAGE)
     found = [f"{PAGE}: names the commit {commit}" for commit in COMMIT.findall(page)]
@@ -71,6 +90,8 @@ def check(root: str) -> list[str]:
         for cell in row[1:]
         if count_right_ratios(head, row, cell) != len(re.findall(RATIO, cell))
     ]
+    for table in tables(page):
+        found += check_ranges(root, table) if table[0][:2] == ["weir / other", "other"] else []
     rows = {row[0]: row for table in tables(page) for row in table}
     return found + check_headline(tidy.read(root, README), rows)
 
@@ -85,6 +106,12 @@ def tree(more: str, bulk: str = "3.5") -> dict[str, str]:
     }
 
 
+def ranges(cell: str, *runs: tuple[int, float]) -> dict[str, str]:
+    lines = "".join(f"2027-01-0{day}\tGo\t{ratio}\n" for day, ratio in runs)
+    table = f"\n| weir / other | other | 1 caller |\n|---|---|---|\n| Go | go-redis | {cell} |"
+    return tree(table) | {RECORD: f"day\tpackage\tcaller\n{lines}"}
+
+
 PACKAGES = "\n| weir / other | 1 caller |\n|---|---|\n| Go | "
 BAD = [
     ("a wrong ratio", tree("| a [events/s] | 3,100 | 2,390 (1.2) |")),
@@ -93,12 +120,17 @@ BAD = [
     ("a loss that is not bold", tree("| a [events/s] | 1 | 2 (0.50) |")),
     ("a wrong ratio of a package", tree(PACKAGES + "300 / 100 (2.0) |")),
     ("a ratio without the other figure", tree(PACKAGES + "300 (2.0) |")),
+    ("a range of one day", ranges("1.1 to 1.2", (1, 1.1), (1, 1.2))),
+    ("a range without the worst run", ranges("1.1 to 1.2", (1, 1.1), (2, 1.2), (3, 0.6))),
+    ("a range whose loss is not bold", ranges("0.6 to 1.2", (1, 0.6), (2, 1.2))),
     ("a commit", tree("This is commit 5a63a579.")),
     ("an old headline", tree("", bulk="3.9")),
 ]
 GOOD = [
     ("costs on two file systems", tree("| a [ms] | 4 / 5 | 2 (**0.50**) / 10 (2.0) |")),
     ("a package's pair", tree(PACKAGES + "100 / 300 (**0.33**) |")),
+    ("a range of two days", ranges("**0.6** to 1.2", (1, 1.2), (1, 0.9), (2, 0.6))),
+    ("no figure after one day", ranges("", (1, 1.2))),
 ]
 
 if __name__ == "__main__":
