@@ -39,8 +39,9 @@ uint8_t *base64_put(enum base64_form form, struct bytes bytes, uint8_t *to)
 
 // clang-format off
 #define VALUE(c, plus, slash) \
-    ((c) >= 'A' && (c) <= 'Z' ? (c) - 'A' : (c) >= 'a' && (c) <= 'z' ? (c) - 'a' + 26 : \
-     (c) >= '0' && (c) <= '9' ? (c) - '0' + 52 : (c) == (plus) ? 62 : (c) == (slash) ? 63 : -1)
+    (int8_t)((c) >= 'A' && (c) <= 'Z' ? (c) - 'A' : (c) >= 'a' && (c) <= 'z' ? (c) - 'a' + 26 : \
+             (c) >= '0' && (c) <= '9' ? (c) - '0' + 52 : \
+             (c) == (plus) ? 62 : (c) == (slash) ? 63 : -1)
 #define FOUR(c, ...) \
     VALUE(c, __VA_ARGS__), VALUE((c) + 1, __VA_ARGS__), VALUE((c) + 2, __VA_ARGS__), \
     VALUE((c) + 3, __VA_ARGS__)

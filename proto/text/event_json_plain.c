@@ -105,11 +105,30 @@ static bool take_base64(struct line *line, struct bytes *out)
     return true;
 }
 
-// Takes a string, a number, true or false.
-static bool take_attribute_value(struct line *line, struct bytes *out)
+// Takes a string, a number, true or false as an attribute with this key.
+static bool take_attribute(struct line *line, struct event_json *event, struct bytes key)
 {
-    return line->at < line->end && *line->at != '[' && *line->at != '{' && *line->at != 'n' &&
-           take_data(line, out);
+    if (line->at == line->end || *line->at == '[' || *line->at == '{' || *line->at == 'n' ||
+        event->attributes_count == ATTRIBUTES_MAX) {
+        return false;
+    }
+    struct attribute *attribute = &event->own[event->attributes_count++];
+    *attribute = (struct attribute){.key = key, .value_is_text = true};
+    return take_data(line, &attribute->value);
+}
+
+// Takes one value, or a list of at least one.
+static bool take_values(struct line *line, struct event_json *event, struct bytes key)
+{
+    if (!take_byte(line, '[')) {
+        return take_attribute(line, event, key);
+    }
+    do {
+        if (!take_attribute(line, event, key)) {
+            return false;
+        }
+    } while (take_byte(line, ','));
+    return take_byte(line, ']');
 }
 
 static bool take_attributes(struct line *line, struct event_json *event)
@@ -124,15 +143,10 @@ static bool take_attributes(struct line *line, struct event_json *event)
         return true;
     }
     do {
-        if (event->attributes_count == ATTRIBUTES_MAX) {
-            return false;
-        }
-        size_t place = event->attributes_count++;
-        struct attribute *attribute = &event->own[place];
-        *attribute = (struct attribute){.value_is_text = true};
-        if (!take_text(line, &attribute->key) || !take_byte(line, ':') ||
-            !take_attribute_value(line, &attribute->value) ||
-            bytes_equal(attribute->key, bytes_of_text(ATTRIBUTE_PARENT)) ||
+        size_t place = event->attributes_count;
+        struct bytes key;
+        if (!take_text(line, &key) || !take_byte(line, ':') || !take_values(line, event, key) ||
+            bytes_equal(key, bytes_of_text(ATTRIBUTE_PARENT)) ||
             key_places_add(&places, event->own, place) != place) {
             return false;
         }

@@ -2,7 +2,7 @@
 
 #include "proto/text/json_string.h"
 
-enum { UNIT_ESCAPE_LENGTH = 6, PAIR_ESCAPE_LENGTH = 12 };
+enum { UNIT_ESCAPE_LENGTH = 6, PAIR_ESCAPE_LENGTH = 12, WINDOW = 64 };
 
 static const uint8_t MEANINGS[256] = {
     ['"'] = '"',  ['\\'] = '\\', ['/'] = '/',  ['b'] = '\b',
@@ -70,31 +70,96 @@ size_t json_string_escape(const uint8_t *at, const uint8_t *end, bool *is_half)
     return UNIT_ESCAPE_LENGTH;
 }
 
-const uint8_t *json_string_decode(const uint8_t *at, const uint8_t *end, uint8_t **to)
+struct decoding {
+    const uint8_t *at;
+    uint8_t *to;
+};
+
+// Returns false if no valid escape begins there.
+static inline bool decode_escape(struct decoding *now, const uint8_t *end)
 {
-    uint8_t *next = *to;
-    while (at < end) {
-        if (*at == '\\') {
-            uint32_t code = end - at >= 2 ? MEANINGS[at[1]] : 0;
-            size_t length = code != 0 ? 2 : read_code(at, end, &code);
-            if (length == 0) {
-                break;
+    if (*now->at != '\\' || end - now->at < 2) {
+        return false;
+    }
+    uint32_t code = MEANINGS[now->at[1]];
+    if (code != 0) {
+        *now->to++ = (uint8_t)code;
+        now->at += 2;
+        return true;
+    }
+    size_t length = read_code(now->at, end, &code);
+    now->to = length > 0 ? put_utf8(now->to, code) : now->to;
+    now->at += length;
+    return length > 0;
+}
+
+// Returns a bit for each quote, backslash or control character among the next WINDOW bytes.
+static inline uint64_t find_specials(const uint8_t *at)
+{
+    uint64_t bits = 0;
+    for (size_t i = 0; i < WINDOW; i += sizeof(json_block)) {
+        json_block text;
+        uint64_t halves[2];
+        memcpy(&text, at + i, sizeof text);
+        text = json_block_specials(text) &
+               (json_block){1, 2, 4, 8, 16, 32, 64, 128, 1, 2, 4, 8, 16, 32, 64, 128};
+        memcpy(halves, &text, sizeof halves);
+        const uint64_t adds_bytes = 0x0101010101010101;
+        bits |= (halves[0] * adds_bytes >> 56 | halves[1] * adds_bytes >> 56 << 8) << i;
+    }
+    return bits;
+}
+
+// Copies whole blocks, so it reads and writes up to a block more.
+static inline void copy_until(struct decoding *now, const uint8_t *stop)
+{
+    size_t length = (size_t)(stop - now->at);
+    memcpy(now->to, now->at, sizeof(json_block));
+    for (size_t i = sizeof(json_block); i < length; i += sizeof(json_block)) {
+        memcpy(now->to + i, now->at + i, sizeof(json_block));
+    }
+    now->to += length;
+    now->at = stop;
+}
+
+// JSON in a string has an escape every few bytes. Their places are found for a window at once, so
+// that the search for one need not wait for the previous one. Stops as json_string_decode does, or
+// near the end.
+static struct decoding decode_windows(struct decoding now, const uint8_t *end)
+{
+    while ((size_t)(end - now.at) >= WINDOW + sizeof(json_block)) {
+        const uint8_t *window = now.at;
+        for (uint64_t left = find_specials(window); left != 0;) {
+            copy_until(&now, window + __builtin_ctzll(left));
+            if (!decode_escape(&now, end)) {
+                return now;
             }
-            next = put_utf8(next, code);
-            at += length;
-        } else if (*at < ' ' || *at == '"') {
-            break;
-        } else if (end - at >= 16) {
-            json_block text;
-            memcpy(&text, at, sizeof text);
-            memcpy(next, &text, sizeof text);
-            size_t plain = json_block_first(json_block_specials(text));
-            at += plain;
-            next += plain;
-        } else {
-            *next++ = *at++;
+            left = now.at < window + WINDOW ? left & UINT64_MAX << (now.at - window) : 0;
+        }
+        if (now.at < window + WINDOW) {
+            copy_until(&now, window + WINDOW);
         }
     }
-    *to = next;
-    return at;
+    return now;
+}
+
+const uint8_t *json_string_decode(const uint8_t *at, const uint8_t *end, uint8_t **to)
+{
+    struct decoding now = {at, *to};
+    while (now.at < end) {
+        if (*now.at < ' ' || *now.at == '"' || *now.at == '\\') {
+            if (!decode_escape(&now, end)) {
+                break;
+            }
+            now = decode_windows(now, end);
+        } else if (end - now.at >= 16) {
+            json_block text;
+            memcpy(&text, now.at, sizeof text);
+            copy_until(&now, now.at + json_block_first(json_block_specials(text)));
+        } else {
+            *now.to++ = *now.at++;
+        }
+    }
+    *to = now.to;
+    return now.at;
 }

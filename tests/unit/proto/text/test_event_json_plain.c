@@ -36,6 +36,11 @@ static const char *const pieces[] = {
     "\"$ttl\"",
     "{}",
     "{ }",
+    "[]",
+    "[ \"a\" , 2,false ]",
+    "[\"a\",]",
+    "[null,1]",
+    "[[1]]",
     "true",
     "-1.50e3",
     "01",
@@ -161,8 +166,7 @@ START_TEST(usual_lines_are_plain)
         &event, bytes_of_text("{\"attributes\": {}, \"data\": \"\\u00e9\\ud83d\\ude00\"}")));
     ck_assert(bytes_equal(event.data, bytes_of_text("é\xf0\x9f\x98\x80")));
     buffer_clear(&event.text);
-    ck_assert(
-        event_json_read_plain(&event, bytes_of_text("{\"attributes\":{\"a\":1,\"b\":true}}")));
+    ck_assert(event_json_read_plain(&event, bytes_of_text("{\"attributes\":{\"a\":[1,true]}}")));
     ck_assert(bytes_equal(event.attributes[1].value, bytes_of_text("true")));
     event_json_deinit(&event);
 }

@@ -25,8 +25,8 @@ static void append_text(struct buffer *out, const char *text)
 static void append_string(struct random *random, struct buffer *out)
 {
     append_text(out, "\"");
-    for (uint64_t left = random_below(random, 12); left > 0; left--) {
-        uint64_t kinds = random_below(random, 4) ? PIECES_COUNT - WRONG_COUNT : PIECES_COUNT;
+    for (uint64_t left = random_below(random, 60); left > 0; left--) {
+        uint64_t kinds = random_below(random, 16) ? PIECES_COUNT - WRONG_COUNT : PIECES_COUNT;
         append_text(out, pieces[random_below(random, kinds)]);
     }
     append_text(out, "\"");
