@@ -27,11 +27,11 @@ FORGOTTEN = "it has reported a failure: see its log"
 LINKS = [f"link.l{i:02}" for i in range(40)]  # enough that every member coordinates some
 
 
-def create(node: Server, name: str, owner: str | None = None, **options: Any) -> None:
+def create(node: Server, name: str, owner: str | None = None, **options: Any) -> Any:
     options = {"namespace": "/jobs", "from": "beginning", **options}
     if key := owner or OWNERS.get(name):
         options["group_key"] = f"attribute:{key}"
-    ask(node, "PUT", f"/subscriptions/{name}", json.dumps(options), status=201)
+    return ask(node, "PUT", f"/subscriptions/{name}", json.dumps(options), status=201).json()
 
 
 def report(node: Server, name: str, headers: Headers = None, status: int = 200, **body: Any) -> Row:
@@ -483,7 +483,8 @@ def a_long_lag_is_a_lower_bound(folder: str) -> None:
         post(server, "/events/jobs", os.urandom(900_000), {"Content-Type": "image/png"})
     row = rows(server)[BACKUP]
     expect(row["lag_at_least"] and 0 < row["lag_events"] < 60 and row["lag_ms"] > 0, "lag", row)
-    expect_row(ask(server, "GET", f"/subscriptions/{BACKUP}").json(), lag_events=None)
+    expect_row(create(server, PROCESSOR), lag_events=None)
+    expect_row(ask(server, "GET", f"/subscriptions/{PROCESSOR}").json(), lag_events=60)
     post(server, f"/subscriptions/{BACKUP}/reset?from=end", status=200)
     expect_row(rows(server)[BACKUP], lag_events=0, lag_at_least=False)
 
