@@ -254,6 +254,16 @@ bool store_find_shown(struct store_port *port, uint64_t ordinal, struct shown_ch
     return true;
 }
 
+// The owner of a read may cut hidden tails off its bound between two steps.
+static void note_upper_ordinal(const struct store_port *port, struct read *read)
+{
+    if (port->tails.firsts.count > 0) {
+        read->upper_ordinal = 0;
+    } else if (read->steps_count == 0) {
+        read->upper_ordinal = version_vector_equal(&read->upper, &port->vector) ? port->ordinal : 0;
+    }
+}
+
 void store_read(struct store_port *port, struct read *read)
 {
     struct store *store = port->store;
@@ -261,6 +271,9 @@ void store_read(struct store_port *port, struct read *read)
     read->result = 0;
     if (read->kind == READ_NAMESPACES) {
         read->namespaces.ordinal_min = IS_PLANTED(PLANTED_NAMESPACES_BEHIND) ? 0 : port->ordinal;
+    }
+    if (read->kind == READ_LAST || read->kind == READ_LATEST) {
+        note_upper_ordinal(port, read);
     }
     readers_add(store->readers, read);
 }

@@ -58,6 +58,7 @@ struct store_usage store_measure_usage(struct store *store)
             disk_memory_bytes(store->log) + index_disk_memory_bytes(store->index) +
             recent_bytes(&store->recent) + index_memory_bytes(store->index) +
             key_tally_memory_bytes(store->keys) + stream_cache_bytes(store->readers->streams) +
-            stream_news_bytes(store->readers->news) + atomic_load(&store->appended_bytes),
+            stream_news_bytes(store->readers->news) + stream_news_bytes(store->readers->arrivals) +
+            atomic_load(&store->appended_bytes),
     };
 }

@@ -78,15 +78,6 @@ static struct hash128 key_of(const struct read *read, struct bytes name, uint64_
     return hash_pair(key, read->canonical.events_max, read->bytes_max, seed);
 }
 
-static bool is_held(struct store *store, const struct version_vector *vector, uint64_t *ordinal_out)
-{
-    pthread_mutex_lock(&store->published.lock);
-    *ordinal_out = store->published.ordinal;
-    bool is_included = version_vector_includes(&store->published.vector, vector);
-    pthread_mutex_unlock(&store->published.lock);
-    return is_included;
-}
-
 // The cache does not know where slots end, so it cannot find safe points.
 bool read_is_stream_load(const struct read *read)
 {
@@ -107,7 +98,7 @@ static bool load_init(struct stream_load *load, struct store *store, struct read
         !filter_only_numbers(read->filter, &number_min, &load->number_max) ||
         !filter_only_name(read->filter, &load->name) ||
         numbered_names_is_mixed(store->numbered_names, load->name) ||
-        !is_held(store, &read->upper, &load->ordinal)) {
+        !readers_find_ordinal(store, &read->upper, &load->ordinal)) {
         return false;
     }
     load->key = key_of(read, load->name, number_min, store->config.seed);
@@ -258,31 +249,15 @@ static bool take_news_of_chunk(struct stream_load *load, const struct news_searc
     return positions == 0 || slices_append(&load->news, header, whole, positions) == 0;
 }
 
-// The recent blocks have no removed events: a removal drops them before it gets its serial.
 static bool take_news(struct stream_load *load, const struct news_search *search)
 {
-    struct buffer scratch = {0};
-    uint64_t work = 0;
+    struct news_walk walk = {.store = load->store, .search = search, .ordinal_max = load->ordinal};
     bool is_taken = true;
-    for (unsigned i = search->places_count; is_taken && i-- > 0 && !has_all_wanted(load);) {
-        const struct news_place place = search->places[i];
-        struct block *block = recent_find(&load->store->recent, place.ordinal);
-        if (!block) {
-            is_taken = false;
-            break;
-        }
-        struct chunk_header header;
-        struct bytes body;
-        chunk_header_load(block->data + place.offset, &header);
-        assert(header.actor == search->actor);
-        const struct bytes chunk = bytes_of(block->data + place.offset,
-                                            CHUNK_HEADER_LENGTH + (size_t)header.encoded_length);
-        work += chunk_work(&header);
-        is_taken = work <= NEWS_WORK_MAX && chunk_body(&header, chunk, &scratch, &body) == 0 &&
-                   take_news_of_chunk(load, search, &header, body);
-        block_unref(block);
+    while (is_taken && !has_all_wanted(load) && news_walk_next(&walk)) {
+        is_taken = take_news_of_chunk(load, search, &walk.header, walk.body);
     }
-    buffer_deinit(&scratch);
+    is_taken = is_taken && !walk.has_failed;
+    news_walk_deinit(&walk);
     return is_taken && load->cached.plain_length + load->news.length <= load->read->bytes_max;
 }
 
@@ -316,8 +291,7 @@ static bool complete_from_memory(struct stream_load *load)
     if (unfinished == 0 || has_all_wanted(load) || cached->plain_length >= load->read->bytes_max) {
         return true;
     }
-    if (unfinished == 1 &&
-        stream_news_find(store->readers->news, &store->recent, load->ordinal, &search) &&
+    if (unfinished == 1 && stream_news_find(store->readers->news, store, load->ordinal, &search) &&
         take_news(load, &search) &&
         version_vector_raise(&cached->covered, search.actor,
                              has_all_wanted(load) ? load->last_id.counter : search.last) == 0) {

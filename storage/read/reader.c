@@ -5,6 +5,7 @@
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
 #include "storage/indexer/indexer.h"
+#include "storage/read/read_newest.h"
 #include "storage/read/readers.h"
 #include "storage/read/steps.h"
 #include "storage/removal/gone.h"
@@ -25,7 +26,7 @@ static void explain(struct store *store, struct read *read)
     }
 }
 
-static int read_step(struct store *store, struct read *read)
+static int read_step_of_kind(struct store *store, struct read *read)
 {
     switch (read->kind) {
     case READ_CANONICAL:
@@ -67,6 +68,41 @@ static int read_step(struct store *store, struct read *read)
     return ERR_INVALID;
 }
 
+// Returns STREAM_NEEDS_READER if the cache has no answer. Only a port may ask it for rows.
+static int step_from_newest(struct store *store, struct read *read)
+{
+    struct log_moment moment = {.gone_serial = read->view.hides_by};
+    struct newest newest;
+    if (read->kind == READ_ROWS || !readers_find_ordinal(store, &read->upper, &moment.ordinal) ||
+        !read_find_newest(store, read, moment, &newest)) {
+        return STREAM_NEEDS_READER;
+    }
+    int result = read_step_newest(read, &newest);
+    newest_deinit(&newest);
+    return result;
+}
+
+static int read_step(struct store *store, struct read *read)
+{
+    if (!read_may_be_newest(store, read)) {
+        return read_step_of_kind(store, read);
+    }
+    int result = step_from_newest(store, read);
+    if (result != STREAM_NEEDS_READER) {
+        return result;
+    }
+    result = read_step_of_kind(store, read);
+    if (result == 0) {
+        read_note_newest(store, read);
+    }
+    return result;
+}
+
+static bool may_use_cache(const struct store *store, const struct read *read)
+{
+    return read_is_stream_load(read) || read_may_be_newest(store, read);
+}
+
 // Iterators and open chunks from before a removal or a sweep would show events that are gone.
 static void read_outdate(struct read *read)
 {
@@ -82,7 +118,7 @@ static void read_outdate(struct read *read)
 static int read_check_gone(struct store *store, struct read *read)
 {
     uint64_t before = read->view.hides_by;
-    const bool is_first = read_is_stream_load(read) && read_is_first_check(read);
+    const bool is_first = read_is_first_check(read) && may_use_cache(store, read);
     int err = gone_view_advance(store, read);
     if (err == 0 && is_first) {
         intact_names_note(store->readers->intact_names, read);
@@ -215,34 +251,82 @@ static bool is_view_current(const struct store_port *port, const struct gone_vie
            (view->mode == VIEW_PINNED ? view->hides_by : view->told_serial) == serial;
 }
 
-bool store_try_read(struct store_port *port, struct read *read)
+// Finds the cache's answer as of the port's last refresh. The entry may be newer, but the port must
+// hold its event, or the owner would not notice that the event is held back.
+static bool find_newest(struct store_port *port, const struct read *read, struct newest *newest_out)
 {
-    struct store *store = port->store;
-    if (store->config.quick_load_bytes_max == 0 || !read_is_stream_load(read)) {
+    const struct log_moment moment = {port->ordinal, port->gone_serial};
+    const bool is_inside =
+        read->kind == READ_ROWS
+            ? read->rows.ordinal_min <= port->ordinal && port->tails.firsts.count == 0
+            : version_vector_includes(&port->vector, &read->upper);
+    if (!is_inside || !read_may_be_newest(port->store, read) ||
+        !read_find_newest(port->store, read, moment, newest_out)) {
         return false;
     }
-    if (port->gone_serial > 0 && read_is_first_check(read)) {
-        intact_names_advance(store->readers->intact_names, read, port->gone_serial);
+    const struct event_id id = newest_out->facts.last.id;
+    if (event_id_is_none(id) || version_vector_covers(&port->vector, id)) {
+        return true;
     }
+    newest_deinit(newest_out);
+    return false;
+}
+
+// Runs the step with this entry, or as a load of a stream if it is NULL. Returns false if the step
+// needs a reader.
+static bool run_cached_step(struct store_port *port, struct read *read, const struct newest *newest)
+{
+    struct store *store = port->store;
     if (!is_view_current(port, &read->view)) {
         return false;
     }
     read->port = port;
     read->reason.text[0] = '\0';
     int result = read_check_gone(store, read);
-    const bool is_known = read->view.hides_by <= port->gone_serial; // no removal came meanwhile
     if (result == 0) {
-        result = is_known ? read_step_cached_stream(store, read) : STREAM_NEEDS_READER;
+        if (read->view.hides_by > port->gone_serial) { // a removal came meanwhile
+            return false;
+        }
+        result = newest ? read_step_newest(read, newest) : read_step_cached_stream(store, read);
         if (result == STREAM_NEEDS_READER) {
             return false;
         }
     }
     read->result = result < 0 ? result : 0; // no later check would repeat a report
     end_step(store, read);
-    if (is_known) {
+    return true;
+}
+
+bool store_read_at_once(struct store_port *port, struct read *read)
+{
+    assert(!gone_view_reports(&read->view));
+    struct newest newest;
+    if (!find_newest(port, read, &newest)) {
+        return false;
+    }
+    const bool has_run = run_cached_step(port, read, &newest);
+    newest_deinit(&newest);
+    return has_run;
+}
+
+bool store_try_read(struct store_port *port, struct read *read)
+{
+    struct store *store = port->store;
+    if (store->config.quick_load_bytes_max == 0 || !may_use_cache(store, read)) {
+        return false;
+    }
+    if (port->gone_serial > 0 && read_is_first_check(read)) {
+        intact_names_advance(store->readers->intact_names, read, port->gone_serial);
+    }
+    struct newest newest = {0};
+    const bool is_newest = find_newest(port, read, &newest);
+    const bool has_run = (is_newest || read_is_stream_load(read)) &&
+                         run_cached_step(port, read, is_newest ? &newest : NULL);
+    newest_deinit(&newest);
+    if (has_run && read->view.hides_by <= port->gone_serial) {
         store_return_read(store, read);
-    } else {
+    } else if (has_run) {
         store_complete_read(store, read);
     }
-    return true;
+    return has_run;
 }

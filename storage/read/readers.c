@@ -20,9 +20,13 @@ struct readers *readers_new(const struct store_config *config)
     struct empty_prefixes *empty_prefixes = readers ? empty_prefixes_new(seed) : NULL;
     struct kept_counts *kept_counts = empty_prefixes ? kept_counts_new(seed) : NULL;
     struct stream_cache *streams = kept_counts ? stream_cache_new() : NULL;
-    struct stream_news *news = streams ? stream_news_new(bytes_max_of(config) / 16, seed) : NULL;
-    struct intact_names *intact = news ? intact_names_new(bytes_max_of(config) / 64, seed) : NULL;
+    const uint64_t bytes_max = bytes_max_of(config);
+    struct stream_news *news =
+        streams ? stream_news_new(NEWS_OF_SERIES, bytes_max / 16, seed) : NULL;
+    struct stream_news *arrivals = news ? stream_news_new(NEWS_OF_ALL, bytes_max / 16, seed) : NULL;
+    struct intact_names *intact = arrivals ? intact_names_new(bytes_max / 64, seed) : NULL;
     if (intact == NULL) {
+        stream_news_free(arrivals);
         stream_news_free(news);
         stream_cache_free(streams);
         kept_counts_free(kept_counts);
@@ -34,6 +38,7 @@ struct readers *readers_new(const struct store_config *config)
     readers->kept_counts = kept_counts;
     readers->streams = streams;
     readers->news = news;
+    readers->arrivals = arrivals;
     readers->intact_names = intact;
     pthread_mutex_init(&readers->lock, NULL);
     store_condition_init(&readers->changed);
@@ -52,6 +57,7 @@ void readers_free(struct readers *readers)
     kept_counts_free(readers->kept_counts);
     stream_cache_free(readers->streams);
     stream_news_free(readers->news);
+    stream_news_free(readers->arrivals);
     intact_names_free(readers->intact_names);
     pthread_mutex_destroy(&readers->lock);
     pthread_cond_destroy(&readers->changed);
@@ -68,6 +74,16 @@ void readers_fit_streams(struct store *store)
     uint64_t bytes_max = readers_bytes_max(store);
     uint64_t taken = atomic_load(&store->readers->latest_bytes);
     stream_cache_shrink(store->readers->streams, taken < bytes_max ? bytes_max - taken : 0);
+}
+
+bool readers_find_ordinal(struct store *store, const struct version_vector *vector,
+                          uint64_t *ordinal_out)
+{
+    pthread_mutex_lock(&store->published.lock);
+    *ordinal_out = store->published.ordinal;
+    bool is_included = version_vector_includes(&store->published.vector, vector);
+    pthread_mutex_unlock(&store->published.lock);
+    return is_included;
 }
 
 bool read_may_search(const struct filter *filter)

@@ -39,7 +39,8 @@ struct readers {
     struct empty_prefixes *empty_prefixes;
     struct kept_counts *kept_counts;
     struct stream_cache *streams;
-    struct stream_news *news;
+    struct stream_news *news;     // NEWS_OF_SERIES
+    struct stream_news *arrivals; // NEWS_OF_ALL
     struct intact_names *intact_names;
 };
 
@@ -50,6 +51,10 @@ void readers_free(struct readers *readers);
 uint64_t readers_bytes_max(const struct store *store);
 // Shrinks the cache of streams to the memory that the tables leave.
 void readers_fit_streams(struct store *store);
+
+// Sets the published ordinal, and returns whether the chunks up to it include the vector.
+bool readers_find_ordinal(struct store *store, const struct version_vector *vector,
+                          uint64_t *ordinal_out);
 
 void readers_add(struct readers *readers, struct read *read);
 // The read that readers_take would return. The caller holds the lock, or is the only thread.

@@ -1,6 +1,6 @@
-// The events that recent loads of numbered streams have returned. The least recently used entries
-// are evicted. The cache only stores entries; read_stream.c decides whether they are still valid.
-// Any thread may use it.
+// The events that recent loads of numbered streams have returned, and the newest events of names.
+// The least recently used entries are evicted. The cache only stores entries; read_stream.c and
+// newest.c decide whether they are still valid. Any thread may use it.
 #pragma once
 
 #include "proto/base/hash.h"
@@ -9,7 +9,8 @@
 
 struct stream_cache;
 
-// All events of one read between its start and `covered`. Zero-initialised is empty.
+// All events of one read between its start and `covered`. Zero-initialised is empty. An entry of
+// newest.c has only a block with its own layout, `ordinal` and `gone_serial`.
 struct cached_stream {
     struct block *compressed; // a reference to the slices, in LZ4 except for the tail
     size_t tail_length;       // of the newest slices, which are not compressed yet
@@ -19,6 +20,7 @@ struct cached_stream {
     struct event_id last_id;
     uint64_t last_number;
     struct version_vector covered;
+    uint64_t ordinal;
     uint64_t gone_serial; // no removal up to this serial takes any of the events
 };
 

@@ -5,6 +5,8 @@
 // Each chunk names the end of its predecessor. That proves that the notes lack no chunk: after any
 // gap, whatever its cause, they begin anew. They hold no events, so removals do not concern them.
 // A removal drops the recent blocks that it touches, and the caller then does not find those.
+//
+// For NEWS_OF_ALL, the log is like one strand whose counters are the ordinals.
 
 #include "storage/read/stream_news.h"
 
@@ -33,6 +35,7 @@ struct note {
 
 struct stream_news {
     pthread_mutex_t lock;
+    enum news_scope scope;
     uint64_t seed;
     uint64_t ordinal; // of the last chunk that was looked at
     uint16_t actor;
@@ -48,13 +51,14 @@ struct stream_news {
 
 static const size_t NOTE_BYTES = sizeof(struct note) + sizeof(uint64_t);
 
-struct stream_news *stream_news_new(uint64_t bytes_max, uint64_t seed)
+struct stream_news *stream_news_new(enum news_scope scope, uint64_t bytes_max, uint64_t seed)
 {
     struct stream_news *news = malloc(sizeof *news);
     if (!news) {
         return NULL;
     }
-    *news = (struct stream_news){.seed = seed, .oldest = 1, .next = 1, .capacity = NOTES_MIN};
+    *news = (struct stream_news){
+        .scope = scope, .seed = seed, .oldest = 1, .next = 1, .capacity = NOTES_MIN};
     while (news->capacity < NOTES_MAX && 2 * news->capacity * NOTE_BYTES <= bytes_max) {
         news->capacity *= 2;
     }
@@ -119,18 +123,23 @@ static uint64_t follow_chunk(struct stream_news *news, const struct chunk_header
 {
     const struct bytes chunk =
         bytes_of(block->data + offset, CHUNK_HEADER_LENGTH + (size_t)header->encoded_length);
-    struct bytes body;
-    if (header->actor < SERIES_ACTOR_MIN || chunk_work(header) > NEWS_WORK_MAX ||
-        chunk_body(header, chunk, &news->scratch, &body)) {
+    const bool is_of_all = news->scope == NEWS_OF_ALL;
+    const bool has_no_names = is_of_all && (header->flags & CHUNK_HAS_SYSTEM);
+    struct bytes body = {0};
+    if (!has_no_names &&
+        ((!is_of_all && header->actor < SERIES_ACTOR_MIN) || chunk_work(header) > NEWS_WORK_MAX ||
+         chunk_body(header, chunk, &news->scratch, &body))) {
         return PASSED_CHUNK_WORK;
     }
     assert(header->gone == 0 && offset <= UINT32_MAX);
-    if (header->actor != news->actor || header->prev != news->last) {
-        news->actor = header->actor;
-        news->after = header->prev;
+    const uint16_t actor = is_of_all ? 0 : header->actor;
+    const uint64_t previous = is_of_all ? news->ordinal - 1 : header->prev;
+    if (actor != news->actor || previous != news->last) {
+        news->actor = actor;
+        news->after = previous;
         news->oldest = news->next;
     }
-    news->last = chunk_last(header);
+    news->last = is_of_all ? news->ordinal : chunk_last(header);
     struct note note = {.last = news->last, .ordinal = news->ordinal, .offset = (uint32_t)offset};
     while (body.length > 0) {
         struct event event;
@@ -138,7 +147,7 @@ static uint64_t follow_chunk(struct stream_news *news, const struct chunk_header
         note.hash = hash_of(news, event.name);
         add_note(news, note);
     }
-    return chunk_work(header);
+    return has_no_names ? PASSED_CHUNK_WORK : chunk_work(header);
 }
 
 static uint64_t follow_block(struct stream_news *news, const struct block *block, uint64_t work)
@@ -157,13 +166,21 @@ static uint64_t follow_block(struct stream_news *news, const struct block *block
     return work;
 }
 
-static void follow_recent(struct stream_news *news, struct recent *recent, uint64_t ordinal)
+// A block that a removal of another name has dropped may still be among the store's newest.
+static struct block *find_block(const struct stream_news *news, struct store *store)
+{
+    struct block *block = recent_find(&store->recent, news->ordinal + 1);
+    return block || news->scope == NEWS_OF_SERIES ? block
+                                                  : recent_find(&store->news, news->ordinal + 1);
+}
+
+static void follow_recent(struct stream_news *news, struct store *store, uint64_t ordinal)
 {
     if (ordinal > news->ordinal + BEHIND_CHUNKS_MAX) {
         news->ordinal = ordinal;
     }
     for (uint64_t work = 0; news->ordinal < ordinal && work < NEWS_WORK_MAX;) {
-        struct block *block = recent_find(recent, news->ordinal + 1);
+        struct block *block = find_block(news, store);
         if (block) {
             work = follow_block(news, block, work);
             block_unref(block);
@@ -201,15 +218,50 @@ static bool search_notes(const struct stream_news *news, struct news_search *sea
     return true;
 }
 
-bool stream_news_find(struct stream_news *news, struct recent *recent, uint64_t ordinal,
+bool stream_news_find(struct stream_news *news, struct store *store, uint64_t ordinal,
                       struct news_search *search)
 {
-    assert(search->actor >= SERIES_ACTOR_MIN && search->after < search->last);
+    assert(news->scope == NEWS_OF_ALL ? search->actor == 0 : search->actor >= SERIES_ACTOR_MIN);
+    assert(search->after < search->last);
     pthread_mutex_lock(&news->lock);
-    follow_recent(news, recent, ordinal);
+    follow_recent(news, store, ordinal);
     bool is_complete = search_notes(news, search);
     pthread_mutex_unlock(&news->lock);
     return is_complete;
+}
+
+bool news_walk_next(struct news_walk *walk)
+{
+    const struct news_search *search = walk->search;
+    assert(!walk->has_failed);
+    if (walk->taken_count == search->places_count) {
+        return false;
+    }
+    const struct news_place place = search->places[search->places_count - ++walk->taken_count];
+    if (place.ordinal > walk->ordinal_max) {
+        return false;
+    }
+    block_unref(walk->block);
+    walk->block = recent_find(&walk->store->recent, place.ordinal);
+    if (!walk->block) {
+        walk->has_failed = true;
+        return false;
+    }
+    struct chunk_header *header = &walk->header;
+    chunk_header_load(walk->block->data + place.offset, header);
+    assert(search->actor == 0 || header->actor == search->actor);
+    const struct bytes chunk = bytes_of(walk->block->data + place.offset,
+                                        CHUNK_HEADER_LENGTH + (size_t)header->encoded_length);
+    walk->work += chunk_work(header);
+    walk->has_failed =
+        walk->work > NEWS_WORK_MAX || chunk_body(header, chunk, &walk->scratch, &walk->body) != 0;
+    return !walk->has_failed;
+}
+
+void news_walk_deinit(struct news_walk *walk)
+{
+    block_unref(walk->block);
+    buffer_deinit(&walk->scratch);
 }
 
 uint64_t stream_news_bytes(struct stream_news *news)

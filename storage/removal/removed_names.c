@@ -1,5 +1,7 @@
 // The names of the newest removals, for a loop that asks which readers they concern.
 
+#include "storage/removal/removed_names.h"
+
 #include "storage/removal/gone.h"
 #include "storage/store_state.h"
 
@@ -8,11 +10,10 @@ uint64_t store_port_hash_name(const struct store_port *port, struct bytes name)
     return gone_hash_name(port->store->gone, name);
 }
 
-bool store_port_visit_removed_names(struct store_port *port, uint64_t after,
-                                    removed_name_visit *visit, void *context)
+static bool visit_names(struct gone *gone, uint64_t after, uint64_t newest,
+                        removed_name_visit *visit, void *context)
 {
-    struct gone *gone = port->store->gone;
-    uint64_t next = store_port_gone_serial(port);
+    uint64_t next = newest;
     pthread_rwlock_rdlock(&gone->lock);
     for (; next > after && gone->names[next % GONE_NAMES_MAX].serial == next; next--) {
         const struct removed_name *name = &gone->names[next % GONE_NAMES_MAX];
@@ -20,6 +21,36 @@ bool store_port_visit_removed_names(struct store_port *port, uint64_t after,
     }
     pthread_rwlock_unlock(&gone->lock);
     return next <= after;
+}
+
+bool store_port_visit_removed_names(struct store_port *port, uint64_t after,
+                                    removed_name_visit *visit, void *context)
+{
+    return visit_names(port->store->gone, after, store_port_gone_serial(port), visit, context);
+}
+
+struct exact_search {
+    struct bytes name;
+    uint64_t hash;
+    bool is_found;
+};
+
+static void compare_exact(void *context, uint64_t hash, struct bytes prefix)
+{
+    struct exact_search *search = context;
+    const struct bytes name = search->name;
+    search->is_found |= hash != 0 ? hash == search->hash
+                                  : prefix.length <= name.length &&
+                                        bytes_equal(bytes_of(name.data, prefix.length), prefix);
+}
+
+bool gone_may_concern_name(struct gone *gone, struct bytes name, uint64_t after, uint64_t newest)
+{
+    if (after >= newest) {
+        return false;
+    }
+    struct exact_search search = {.name = name, .hash = gone_hash_name(gone, name)};
+    return !visit_names(gone, after, newest, compare_exact, &search) || search.is_found;
 }
 
 struct name_search {

@@ -72,9 +72,9 @@ TABLE = {
     + removal("gone"),
     "storage/read": PART_OF_LOG
     + ["storage/indexer/indexer.h", "storage/read.h"]
-    + ["storage/index/calendar.h", "storage/timers_query.h"]
+    + ["storage/index/calendar.h", "storage/row_lookup.h", "storage/timers_query.h"]
     + removal("expired", "gone", "gone_notice", "gone_records", "hidden", "pattern_skip")
-    + removal("ttl_list"),
+    + removal("removed_names", "ttl_list"),
     "storage/removal": PART_OF_LOG
     + ["storage/index/calendar.h"]  # the names under which the index has timers
     + ["storage/indexer/indexer.h", "storage/read/index_choice.h", "storage/read/passage.h"],
@@ -155,6 +155,7 @@ TABLE = {
         "server/session/metrics.h",
         "server/session/produce/produce_room.h",
         "server/session/query/read_age.h",
+        "server/session/query/read_ahead.h",
         "server/session/query/read_guard.h",
         "server/session/readiness.h",
         "server/session/reply_guard.h",

@@ -245,6 +245,7 @@ unit_tests += {
       'mend',
       'missing_removals',
       'read_keys',
+      'read_newest',
       'read_stream',
       'rows',
       'stamp',

@@ -19,52 +19,33 @@ void last_read_deinit(struct last_read *last)
     newest_slices_deinit(&last->gathered);
 }
 
-// Replaces the read by one of another kind, with the same filter and upper bound.
-static void change_kind(struct read *read, enum read_kind kind)
+// Replaces the search by a read from the first of the last N, or of all if there are fewer.
+static int begin_gathering(struct read *read)
 {
+    assert(read->kind == READ_LAST);
+    const struct event_id found = read->last.first;
     struct version_vector upper = read->upper;
     struct filter *filter = filter_ref(read->filter);
     read->upper = (struct version_vector){0};
     read_deinit(read);
-    read_init(read, kind);
+    read_init(read, READ_CANONICAL);
     read->upper = upper;
     read->filter = filter;
-    if (kind == READ_CANONICAL) {
-        read->canonical.slices_only = true;
+    read->canonical.slices_only = true;
+    if (event_id_is_none(found)) {
+        return 0;
     }
-}
-
-// The first of the last N is known, or there are fewer.
-static void begin_at_found(struct read *read)
-{
-    assert(read->kind == READ_LAST);
-    const struct event_id found = read->last.first;
-    change_kind(read, event_id_is_none(found) ? READ_CANONICAL : READ_START);
-    if (!event_id_is_none(found)) {
-        read->start.kind = IS_PLANTED(PLANTED_LAST_ONE_SHORT) ? START_AFTER_ID : START_FROM_ID;
-        read->start.id = found;
+    if (IS_PLANTED(PLANTED_LAST_ONE_SHORT) &&
+        version_vector_raise(&read->lower, found.actor, found.counter)) {
+        return ERR_MEMORY;
     }
-}
-
-static void begin_gathering(struct read *read)
-{
-    struct version_vector lower = read->vector;
-    read->vector = (struct version_vector){0};
-    change_kind(read, READ_CANONICAL);
-    read->lower = lower;
+    return version_vector_merge_before(&read->lower, &upper, found);
 }
 
 int last_read_advance(struct last_read *last, struct read *read)
 {
     if (read->kind == READ_LAST) {
-        if (read->done) {
-            begin_at_found(read);
-        }
-        return 0;
-    }
-    if (read->kind == READ_START) {
-        begin_gathering(read);
-        return 0;
+        return read->done ? begin_gathering(read) : 0;
     }
     assert(read->kind == READ_CANONICAL);
     struct block *block = read->block;

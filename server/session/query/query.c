@@ -66,13 +66,25 @@ void queries_close(struct session *session)
 
 // --- Running -----------------------------------------------------------------------------------
 
+static void take_completed(struct query *query);
+
+// The cache answers without a turn of the loop, so the query may have ended on return.
 static void query_launch(struct query *query)
 {
-    if (query->read.kind != READ_ROWS) {
+    struct service *service = query->session->service;
+    struct read *read = &query->read;
+    if (read->kind == READ_ROWS) {
+        read->rows.may_be_cached = true;
+        read->view.began_serial = store_port_gone_serial(service->port);
+    } else {
         query_pin_view(query);
     }
+    if (store_read_at_once(service->port, read)) {
+        take_completed(query);
+        return;
+    }
     session_launched(query->session);
-    service_read(query->session->service, &query->read, READ_OF_QUERY);
+    service_read(service, read, READ_OF_QUERY);
 }
 
 void queries_start(struct session *session)
@@ -263,15 +275,22 @@ static void rows_are_visible(struct waiter *waiter, int result)
 }
 
 // The index knows a slot as soon as it is stored, so its rows may name events that are held back.
+static void take_completed(struct query *query)
+{
+    if (await_visible(query, query_newest_of_rows(query), rows_are_visible) &&
+        !refuse_if_denied(query)) {
+        take_read(query);
+    }
+}
+
 void query_completed(struct read *read)
 {
     struct query *query = container_of(read, struct query, read);
     struct session *session = query->session;
     if (session->is_closed) {
         query_end(query);
-    } else if (await_visible(query, query_newest_of_rows(query), rows_are_visible) &&
-               !refuse_if_denied(query)) {
-        take_read(query);
+    } else {
+        take_completed(query);
     }
     if (!session->is_closed) {
         queries_start(session);

@@ -28,11 +28,26 @@ static void find_last(struct subscription *subscription)
     read_init(read, READ_LAST);
     read->filter = filter_ref(subscription->filter);
     read->last.count = subscription->start.last;
+    read->view.began_serial = subscription->removals.began_serial;
     if (version_vector_copy(&read->upper, &subscription->upper)) {
         subscription_fail(subscription, WIRE_BUSY, "out of memory");
     } else {
         subscription_launch(subscription);
     }
+}
+
+// Without an id there are fewer than N events, and the replay has them all.
+static void last_found(struct subscription *subscription)
+{
+    const struct event_id first = subscription->read.last.first;
+    if (!event_id_is_none(first)) {
+        version_vector_clear(&subscription->cursor);
+        if (version_vector_merge_before(&subscription->cursor, &subscription->upper, first)) {
+            subscription_fail(subscription, WIRE_BUSY, "out of memory");
+            return;
+        }
+    }
+    subscription_begin_replay(subscription);
 }
 
 // A bounded read ends in this node's log. The latest events are compared with those before the
@@ -337,11 +352,7 @@ void subscription_started(struct subscription *subscription)
         return;
     }
     if (read->kind == READ_LAST) {
-        if (event_id_is_none(read->last.first)) {
-            subscription_begin_replay(subscription); // fewer than N: all of them
-        } else {
-            find(subscription, START_AT_ID, read->last.first);
-        }
+        last_found(subscription);
         return;
     }
     version_vector_deinit(&subscription->cursor);

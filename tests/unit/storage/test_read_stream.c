@@ -251,7 +251,7 @@ static void resize_news(struct world *world, uint64_t bytes_max)
 {
     struct readers *readers = world->log.store->readers;
     stream_news_free(readers->news);
-    readers->news = stream_news_new(bytes_max, 1);
+    readers->news = stream_news_new(NEWS_OF_SERIES, bytes_max, 1);
     ck_assert_ptr_nonnull(readers->news);
 }
 
