@@ -296,6 +296,7 @@ node_sources = files(
   'session/query/query_bounds.c',
   'session/query/query_types.c',
   'session/query/read_age.c',
+  'session/query/read_ahead.c',
   'session/query/read_guard.c',
   'session/query/timers_read.c',
   'session/query/version_lookup.c',

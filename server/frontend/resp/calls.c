@@ -15,6 +15,7 @@
 #include "server/frontend/resp/budget.h"
 #include "server/frontend/resp/call.h"
 #include "server/frontend/resp/cluster_wait.h"
+#include "server/session/query/read_ahead.h"
 
 enum {
     CALLS_BYTES_MAX = 1024 * 1024, // a single call may be larger
@@ -23,6 +24,7 @@ enum {
     ANSWERS_BYTES_MAX = 32 * 1024 * 1024,
     ANSWERS_BYTES_MAX_SMALL = 64 * 1024, // also for a listener
     MULTI_BYTES_MAX = 16 * 1024 * 1024,
+    READS_AHEAD_MAX = 32,
 };
 
 // Ends the handler's work on a running call.
@@ -221,6 +223,9 @@ static void start_call(struct resp_call *call)
         // A client without a pipeline then needs no new buffers.
         resp_reply_swap(&resp->answers, &call->reply);
     }
+    if (call != first_call(resp) && class_of(call) == RESP_READS) {
+        call->log_version = read_ahead_log_version(resp->session);
+    }
     call->has_started = true;
     resp->running_count++;
     resp->running_class = class_of(call);
@@ -242,16 +247,44 @@ static bool may_start(const struct resp_call *call)
         return false;
     }
     enum resp_pipeline class = class_of(call);
-    return call == first_call(resp) ||
-           (class == resp->running_class && (class == RESP_APPENDS || class == RESP_ACKS));
+    if (call == first_call(resp) || class != resp->running_class) {
+        return call == first_call(resp);
+    }
+    if (class == RESP_READS) {
+        return call->serial - first_call(resp)->serial < READS_AHEAD_MAX &&
+               read_ahead_is_useful(resp->session) && !call_needs_barrier(call);
+    }
+    return class == RESP_APPENDS || class == RESP_ACKS;
 }
 
 // --- Advancing ---------------------------------------------------------------------------------
+
+// Whether an earlier read may have shown a later state of the log than this finished call.
+static bool may_be_outdated(const struct resp_call *call)
+{
+    return call->log_version != 0 && !call->closes &&
+           call->log_version != read_ahead_log_version(call->resp->session);
+}
+
+// Its first run has usually filled the cache.
+static void repeat_read(struct resp_call *call)
+{
+    assert(call->command->handler->state_size == 0);
+    resp_reply_clear(&call->reply);
+    call->log_version = 0;
+    call->is_finished = false;
+    call->resp->running_count++;
+    settle_call(call, cluster_wait_run(call));
+}
 
 static void answer_finished(struct resp *resp)
 {
     struct resp_call *call;
     while (!resp->is_over && (call = first_call(resp)) != NULL && call->is_finished) {
+        if (may_be_outdated(call)) {
+            repeat_read(call);
+            continue;
+        }
         if (resp_reply_length(&resp->answers) == 0) {
             resp_reply_swap(&resp->answers, &call->reply);
         } else if (resp_reply_move(&resp->answers, &call->reply) != 0) {

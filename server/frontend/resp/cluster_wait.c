@@ -35,7 +35,7 @@ static int run_handler(struct resp_call *call)
 
 static bool is_read(const struct resp_call *call)
 {
-    return call->command->right == RESP_RIGHT_CONSUME && call->command->pipeline == RESP_ALONE;
+    return call->command->right == RESP_RIGHT_CONSUME && call->command->pipeline != RESP_ACKS;
 }
 
 static bool checks_existence(const struct resp_call *call)
@@ -43,7 +43,7 @@ static bool checks_existence(const struct resp_call *call)
     return call->command->handler->checks_existence || call->is_repeated;
 }
 
-static bool needs_barrier(const struct resp_call *call)
+bool call_needs_barrier(const struct resp_call *call)
 {
     const struct resp *resp = call->resp;
     if (!is_read(call)) {
@@ -87,7 +87,7 @@ int cluster_wait_run(struct resp_call *call)
     if (call->stage != RESP_STAGE_BARRIER) {
         return run_handler(call);
     }
-    if (!needs_barrier(call)) {
+    if (!call_needs_barrier(call)) {
         return leave_barrier(call);
     }
     call->resp->barrier_serial = call->resp->serial;
@@ -100,7 +100,7 @@ int cluster_wait_expire(struct resp_call *call)
     if (call->stage != RESP_STAGE_BARRIER) {
         return call->command->handler->expire(call);
     }
-    return needs_barrier(call) ? recheck_later(call) : leave_barrier(call);
+    return call_needs_barrier(call) ? recheck_later(call) : leave_barrier(call);
 }
 
 static void share_barrier(struct resp_call *call)
@@ -127,7 +127,7 @@ static int take_barrier(struct resp_call *call, const struct reply *reply)
         return leave_barrier(call);
     }
     // A token without rights gets the handler's answer, which shows no key.
-    if (reply->error.code == WIRE_DENIED || !needs_barrier(call)) {
+    if (reply->error.code == WIRE_DENIED || !call_needs_barrier(call)) {
         return leave_barrier(call);
     }
     return fail_wait(call, reply);

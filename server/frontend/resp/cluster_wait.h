@@ -7,3 +7,6 @@
 int cluster_wait_run(struct resp_call *call);
 int cluster_wait_take(struct resp_call *call, uint32_t tag, const struct session_item *item);
 int cluster_wait_expire(struct resp_call *call);
+
+// Whether the call would now wait for a barrier before its handler.
+bool call_needs_barrier(const struct resp_call *call);

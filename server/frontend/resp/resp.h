@@ -30,6 +30,7 @@ enum resp_pipeline {
     RESP_APPENDS, // submits one numbered request, and the session keeps these in order
     RESP_CONTROL, // as ALONE, but MULTI does not collect it: EXEC, DISCARD, MULTI, QUIT, RESET
     RESP_ACKS,    // its order among its neighbours of this class does not matter
+    RESP_READS,   // has a short reply and no state; it runs again if it may have overtaken another
 };
 
 // The right that a command needs. The session checks it, and a test compares the two.
@@ -99,6 +100,7 @@ struct resp_call {
     struct list_node link;
     uint32_t serial;
     size_t charged_bytes;
+    uint64_t log_version; // when a read began before earlier calls were answered; otherwise 0
     enum resp_stage stage;
     bool has_passed_barrier; // one that began after the command had arrived
     bool is_repeated;        // after has_missed_group

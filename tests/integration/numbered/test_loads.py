@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Repeated loads of a stream, which the cache answers, always have the events of the log."""
+"""Repeated reads of a stream or of its newest event, which the cache answers, follow the log."""
 
 import contextlib
 import json
@@ -42,6 +42,18 @@ class Stream:
             events = [line for line in lines if "number" in line]
             loaded = [(event["number"], event["id"], str(event["data"])) for event in events]
             expect_equal(loaded, expected, "the loaded events")
+            self.check_newest(node)
+
+    def check_newest(self, node: Server) -> None:
+        newest = max(self.ids)
+        for query in ("last=1", "latest"):
+            answer = ask(node, "GET", f"/events{NAME}?{query}&on-gone=continue")
+            lines = [json.loads(line) for line in answer.body.splitlines()]
+            ids = [line["id"] for line in lines if "number" in line]
+            expect_equal(ids, [self.ids[newest]], query)
+        with Resp(node.port) as client:
+            ((entry_id, _),) = client.call("XREVRANGE", NAME, "+", "-", "COUNT", 1)
+            expect_equal(int(entry_id.split(b"-")[1]), newest, "the newest entry")
 
     def check_cycles(self, node: Server) -> None:
         self.check(node)
@@ -194,9 +206,50 @@ def a_read_in_another_loop_sees_each_acknowledged_append(folder: str) -> None:
         with second_loop_last(server):
             for number in range(1, 31):
                 (stored,) = writer.pipeline([("XADD", "/account", "*", "number", str(number))])
-                (found,) = reader.pipeline([("XRANGE", "/account", stored, "+")])
+                reads = [
+                    ("XRANGE", "/account", stored, "+"),
+                    ("XREVRANGE", "/account", "+", "-", "COUNT", 1),
+                ]
+                (found,) = reader.pipeline([reads[number % 2]])
                 expect_equal([entry[0] for entry in found], [stored], f"read {number}")
     server.stop()
+
+
+@test
+def the_reads_of_a_pipeline_keep_their_order_against_its_writes(folder: str) -> None:
+    keys = [f"/key/{i}" for i in range(20)]
+    with Resp(Server(folder).port) as client:
+        for length, trim in ((1, ()), (2, ()), (3, ()), (2, ("MAXLEN", 2)), (3, ())):
+            writes = [("XADD", key, *trim, "*", "a", "b") for key in keys]
+            lengths = [("XLEN", key) for key in keys]
+            newest = [("XREVRANGE", key, "+", "-", "COUNT", 1) for key in keys]
+            replies = client.pipeline([*lengths, *writes, *lengths, *newest, *lengths])
+            _, ids, after, entries, again = (replies[at : at + 20] for at in range(0, 100, 20))
+            expect_equal(after + again, [length] * 40, "the lengths")
+            expect_equal([found[0][0] for found in entries], ids, "the newest entries")
+
+
+@test
+def no_read_of_a_pipeline_shows_an_older_log_than_the_one_before(folder: str) -> None:
+    """The keys grow together. A name with plain events is not cached, so reads run ahead of it."""
+    server = Server(folder, "--io-threads", "2")
+    keys = [f"/key/{i}" for i in range(8)]
+
+    def write() -> None:
+        with Resp(server.port) as writer:
+            for _ in range(300):
+                adds = [("XADD", key, "*", "a", "b") for key in keys]
+                writer.pipeline([("MULTI",), *adds, ("EXEC",)])
+
+    post(server, "/events/plain", b"x")
+    with Resp(server.port) as reader, ThreadPoolExecutor(1) as pool:
+        writing = pool.submit(write)
+        while not writing.done():
+            replies = reader.pipeline([("XLEN", key) for key in [*keys, "/plain"] * 8])
+            lengths = [reply for reply in replies if isinstance(reply, int)]
+            expect_equal(lengths, sorted(lengths), "the lengths")
+            expect_equal(len(lengths), 64, "the number of lengths")
+        writing.result()
 
 
 @test
