@@ -44,6 +44,7 @@ simulation = executable(
     'checks/check_gaps.c',
     'checks/check_group_notices.c',
     'checks/check_groups.c',
+    'checks/check_newest.c',
     'checks/check_notices.c',
     'checks/check_numbered.c',
     'checks/check_once.c',

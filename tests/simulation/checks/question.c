@@ -149,6 +149,25 @@ static void fill_entries(const struct wanted *wanted, struct filter_entry *entri
     *count_out = wanted->entries_count;
 }
 
+// The cache of streams answers most of these.
+static void choose_newest(struct question *question, struct random *random)
+{
+    struct request *request = &question->request;
+    wanted_choose_hot(&question->wanted, random);
+    if (below(random, 2) == 0) {
+        request->kind = REQUEST_LAST;
+        request->last.events_max = 1;
+        fill_entries(&question->wanted, request->last.entries, &request->last.entries_count);
+        return;
+    }
+    request->kind = REQUEST_SUBSCRIBE;
+    choose_subscription(question, random);
+    if (request->subscribe.start != START_AT_CURSOR) {
+        request->subscribe.start = START_LAST;
+        request->subscribe.start_last = 1;
+    }
+}
+
 static void choose_namespaces(struct question *question, struct random *random)
 {
     struct request_namespaces *namespaces = &question->request.namespaces;
@@ -223,7 +242,9 @@ void question_choose(struct question *question, struct world *world, struct mach
     memory_must(version_vector_copy(&question->settled, floor));
     wanted_choose(&question->wanted, random, kind >= 4,
                   world->wall_ms + (uint64_t)(world->schedule.now.ns / 1000000));
-    if (kind == 0) {
+    if (world->options.loads && below(random, 2) == 0) {
+        choose_newest(question, random);
+    } else if (kind == 0) {
         request->kind = REQUEST_GET;
         request->get.event = choose_id(&world->history, random);
         choose_after(question, random, &request->get.after);

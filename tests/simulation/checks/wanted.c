@@ -78,6 +78,15 @@ void wanted_choose(struct wanted *wanted, struct random *random, bool may_have_c
     }
 }
 
+void wanted_choose_hot(struct wanted *wanted, struct random *random)
+{
+    enum { HOT_NAMES = 3 };
+    const char *name = HISTORY_NAMES[random_below(random, HOT_NAMES)];
+    *wanted =
+        (struct wanted){.entries = {{bytes_of_text(name), .is_exact = true}}, .entries_count = 1};
+    wanted_set_dots(wanted, DOTS_MATCHED);
+}
+
 void wanted_fill(const struct wanted *wanted, struct request_subscribe *subscribe)
 {
     memcpy(subscribe->entries, wanted->entries, sizeof wanted->entries);

@@ -28,6 +28,9 @@ struct wanted {
 void wanted_choose(struct wanted *wanted, struct random *random, bool may_have_conditions,
                    uint64_t now_ms);
 
+// Chooses one of a few names, without conditions.
+void wanted_choose_hot(struct wanted *wanted, struct random *random);
+
 void wanted_set_dots(struct wanted *wanted, enum dot_rule dots);
 // Returns a bit for each name.
 uint32_t wanted_names(const struct wanted *wanted);

@@ -227,6 +227,9 @@ static void begin_view(struct latest_reader *reader)
     const struct world *world = reader->client.world;
     wanted_choose(&reader->wanted, &reader->random, true,
                   world->wall_ms + (uint64_t)(world->schedule.now.ns / 1000000));
+    if (world->options.loads && below(reader, 2) == 0) {
+        wanted_choose_hot(&reader->wanted, &reader->random);
+    }
     memset(reader->values, 0, sizeof reader->values);
     buffer_clear(&reader->cursor);
     reader->was_told = false;

@@ -303,9 +303,26 @@ static unsigned expect_range(struct model_streams *model, const struct model_key
     return count;
 }
 
+// The second read of the newest entry is usually answered from the cache.
+static void read_newest(struct model_streams *model, const struct model_key *key)
+{
+    struct dialogue *dialogue = model->dialogue;
+    const struct model_range all = {{0, 0}, {UINT64_MAX, UINT64_MAX}};
+    for (unsigned i = 0; i < 2; i++) {
+        dialogue_begin(dialogue, "XREVRANGE %s + - COUNT 1", key->name);
+        if (expect_range(model, key, &all, 1, true, NULL) == 0) {
+            text_add(&dialogue->expected, "[] ");
+        }
+        dialogue_command(dialogue);
+    }
+}
+
 static void read_range(struct model_streams *model, const struct model_key *key)
 {
     struct dialogue *dialogue = model->dialogue;
+    if (dialogue_chance(dialogue, 40)) {
+        read_newest(model, key);
+    }
     bool is_reverse = dialogue_chance(dialogue, 50);
     dialogue_begin(dialogue, "%s %s", is_reverse ? "XREVRANGE" : "XRANGE", key->name);
     struct model_range range = streams_add_range(model, key, is_reverse);

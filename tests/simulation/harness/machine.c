@@ -12,6 +12,7 @@
 #include "proto/model/cluster/peer_message.h"
 #include "server/cluster/cluster.h"
 #include "server/session/node.h"
+#include "server/session/service_state.h"
 #include "server/turn.h"
 #include "storage/commit/commit.h"
 #include "storage/indexer/indexer_state.h"
@@ -20,6 +21,7 @@
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/checks/check_dots.h"
+#include "tests/simulation/checks/check_newest.h"
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/checks/ledger.h"
 #include "tests/simulation/clients/redis_clients.h"
@@ -247,6 +249,7 @@ static void on_loop(struct happening *happening)
     dots_observe_turn(machine);
     causes_observe_turn(machine);
     ticks_observe_turn(machine);
+    newest_observe_turn(machine, machine->service->port);
     health_observe(machine);
     machine->is_last &= !atomic_load(&machine->node->view.may_produce);
     if (world->options.access) {
@@ -404,7 +407,7 @@ void machine_open_store(struct machine *machine)
         .compress = world->options.compress,
         .recent_bytes_max = world->options.recent_bytes,
         .latest_bytes_max = world->options.cache_bytes,
-        .quick_load_bytes_max = world->options.loads ? 16 * KIB : 0,
+        .quick_load_bytes_max = world->options.loads || world->options.seed % 2 == 0 ? 16 * KIB : 0,
         .index_bytes_max = 1 << 20,
         .walk_bytes = world->options.walk_bytes,
         .reserve_bytes = 64 * MIB,

@@ -376,6 +376,7 @@ const char *check_meaning(const char *check)
         {"subscription", "a subscription gets each event that it wants, once, and no other"},
         {"http", "an HTTP answer is well formed, and its status, cursors and limit fit its body"},
         {"latest", "a view has the highest event of each namespace, and gets no outdated one"},
+        {"newest", "the cache gives the newest event, version and length that the log gives"},
         {"numbers", "a read by number is told of exactly the numbers that it does not get"},
         {"redis", "Redis clients get the entries and replies that docs/redis.md promises"},
         {"ticks", "of two events acknowledged over 3 s apart, the later has the higher id"},
