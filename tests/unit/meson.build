@@ -362,6 +362,7 @@ unit_tests += {
     'names': [
       'consumers',
       'durable_rights',
+      'group_checkpoints',
       'group_chunks',
       'group_definition',
       'group_deleted',
