@@ -395,6 +395,8 @@ def measure_bulk(run: Run) -> None:
         return events / took, used / events * 1e6
 
     table = run.compare.Table([types.SimpleNamespace(name=n, values=v) for n, v in loads.items()])
-    table.measure(["[events/s]", "[processor µs/event]"], run.rounds, fill)
-    for (unit, found), name in itertools.product(table.rows.items(), list(loads)[1:]):
-        run.rows[f"three with {name} {unit}"] = {"weir": found[name], plain: found[plain]}
+    rows = ["three attributes, {} [events/s]", "their cost, {} [processor µs/event]"]
+    table.measure([row.format("by load") for row in rows], run.rounds, fill)
+    for name in list(loads)[1:]:
+        for row, found in zip(rows, table.rows.values(), strict=True):
+            run.rows[row.format(name)] = {"weir": found[name], plain: found[plain]}
