@@ -1,6 +1,7 @@
 // When a coordinator writes a checkpoint, and when it writes none.
 
 #include "proto/model/subscriptions/subscription_row.h"
+#include "server/turn.h"
 #include "tests/unit/server/durable/groups_fixture.h"
 
 static struct cluster_fixture fixture;
