@@ -231,24 +231,24 @@ def the_reads_of_a_pipeline_keep_their_order_against_its_writes(folder: str) -> 
 
 @test
 def no_read_of_a_pipeline_shows_an_older_log_than_the_one_before(folder: str) -> None:
-    """The keys grow together. A name with plain events is not cached, so reads run ahead of it."""
+    """The keys grow together. Trims keep one out of the cache, so the other's reads run ahead."""
     server = Server(folder, "--io-threads", "2")
-    keys = [f"/key/{i}" for i in range(8)]
 
     def write() -> None:
         with Resp(server.port) as writer:
-            for _ in range(300):
-                adds = [("XADD", key, "*", "a", "b") for key in keys]
-                writer.pipeline([("MULTI",), *adds, ("EXEC",)])
+            for first in range(1, 2000, 20):
+                commands: list[tuple[object, ...]] = []
+                for length in range(first, first + 20):
+                    commands += [("MULTI",), ("XADD", "/trimmed", "*", "a", "b")]
+                    commands += [("XADD", "/trimmed", "MAXLEN", length, "*", "a", "b")]
+                    commands += [("XADD", "/whole", "*", "a", "b"), ("EXEC",)]
+                writer.pipeline(commands)
 
-    post(server, "/events/plain", b"x")
     with Resp(server.port) as reader, ThreadPoolExecutor(1) as pool:
         writing = pool.submit(write)
         while not writing.done():
-            replies = reader.pipeline([("XLEN", key) for key in [*keys, "/plain"] * 8])
-            lengths = [reply for reply in replies if isinstance(reply, int)]
+            lengths = reader.pipeline([("XLEN", "/trimmed"), ("XLEN", "/whole")] * 16)
             expect_equal(lengths, sorted(lengths), "the lengths")
-            expect_equal(len(lengths), 64, "the number of lengths")
         writing.result()
 
 
