@@ -16,7 +16,8 @@
 enum {
     HEAD_FORMAT = 1,
     HEAD_FIXED_LENGTH = 21,
-    MEMORY_PER_POSTING = 64, // a posting takes 12 to 28 bytes of it
+    MEMORY_PER_POSTING =
+        64, // a posting takes 12 to 28 bytes, and up to 16 more while it is written
     SEGMENT_POSTINGS_MAX = IS_CHECKED ? 24 : 1 << 19,
     CHUNK_POSTINGS_MAX = 2 * CHUNK_EVENTS_MAX * ATTRIBUTES_MAX, // with a margin
     // A start should not have to add many more events again than for the names.

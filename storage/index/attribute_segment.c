@@ -1,8 +1,10 @@
-// A bucket is made from the tail's chains, one at a time, so sorting needs little memory.
+// One pass over the tail puts the postings of each chain together, because walking the chains would
+// miss the processor's cache at each step. Then each chain is sorted, and written into its bucket.
 
 #include "storage/index/attribute_segment.h"
 
 #include <assert.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "storage/disk/disk.h"
@@ -98,7 +100,9 @@ struct segment_writer {
     struct disk_batch *batch;
     const struct attribute_tail *tail;
     const struct attribute_segment *segment;
-    struct buffer sorted; // twice the room for the postings of a chain, each hash << 32 | event
+    uint64_t *postings;  // chain after chain, each hash << 32 | event
+    size_t written;      // of them
+    struct buffer spare; // room for one chain
     struct buffer bucket;
     struct buffer list;
     uint32_t hash; // of the bucket's last entry
@@ -121,15 +125,27 @@ static void sort_by_digit(const uint64_t *from, uint64_t *to, size_t count, unsi
     }
 }
 
-// Returns the chain's postings, sorted by hash and then by arrival, in one half of `room`.
-static const uint64_t *sort_chain(const struct attribute_tail *tail, const struct tail_chain *chain,
-                                  uint64_t *room)
+static uint64_t *group_by_chain(const struct attribute_tail *tail)
 {
-    size_t count = 0;
-    for (uint32_t at = chain->first; at > 0; at = tail->postings[at - 1].next) {
-        room[count++] = (uint64_t)tail->postings[at - 1].hash << 32 | tail->postings[at - 1].event;
+    uint32_t *ends = malloc(sizeof *ends << tail->chain_bits);
+    uint64_t *grouped = ends ? malloc(tail->postings_count * sizeof *grouped) : NULL;
+    for (uint32_t i = 0, begin = 0; grouped && i < 1U << tail->chain_bits; i++) {
+        ends[i] = begin;
+        begin += tail->chains[i].length;
     }
-    uint64_t *other = room + count;
+    for (uint32_t i = 0; grouped && i < tail->postings_count; i++) {
+        const struct tail_posting *posting = &tail->postings[i];
+        grouped[ends[hash_prefix(posting->hash, tail->chain_bits)]++] =
+            (uint64_t)posting->hash << 32 | posting->event;
+    }
+    free(ends);
+    return grouped;
+}
+
+// Returns the postings of a chain, sorted by hash and then by arrival, in one of the two arrays.
+static const uint64_t *sort_chain(const struct attribute_tail *tail, uint64_t *room,
+                                  uint64_t *other, size_t count)
+{
     for (unsigned shift = 32; shift < 64 - tail->chain_bits; shift += DIGIT_BITS) {
         sort_by_digit(room, other, count, shift);
         uint64_t *sorted = other;
@@ -207,10 +223,12 @@ static int chain_write(struct segment_writer *writer, const struct tail_chain *c
     if (count == 0) {
         return 0;
     }
-    if (buffer_reserve(&writer->sorted, 2 * count * sizeof(uint64_t))) {
+    if (buffer_reserve(&writer->spare, count * sizeof(uint64_t))) {
         return ERR_MEMORY;
     }
-    const uint64_t *postings = sort_chain(writer->tail, chain, (void *)writer->sorted.data);
+    const uint64_t *postings = sort_chain(writer->tail, writer->postings + writer->written,
+                                          (void *)writer->spare.data, count);
+    writer->written += count;
     int err = 0;
     for (size_t begin = 0, end = 1; !err && begin < count; begin = end++) {
         uint64_t hits = 1;
@@ -283,7 +301,8 @@ int attribute_segment_write(struct disk *disk, const struct attribute_tail *tail
         return ERR_MEMORY;
     }
     describe_tail(tail, segment);
-    int err = 0;
+    writer.postings = group_by_chain(tail);
+    int err = writer.postings ? 0 : ERR_MEMORY;
     for (uint32_t bucket = 0; !err && bucket < 1U << segment->bucket_bits; bucket++) {
         err = bucket_write(&writer, bucket);
     }
@@ -292,7 +311,8 @@ int attribute_segment_write(struct disk *disk, const struct attribute_tail *tail
         err = disk_write(disk, writer.batch);
     }
     disk_batch_free(writer.batch);
-    buffer_deinit(&writer.sorted);
+    free(writer.postings);
+    buffer_deinit(&writer.spare);
     buffer_deinit(&writer.bucket);
     buffer_deinit(&writer.list);
     return err;
