@@ -11,18 +11,17 @@
 #include "proto/base/planted.h"
 
 enum {
-    SAMPLED_SEGMENTS = 16,
+    SAMPLED_SEGMENTS = 8,
     LOOKUPS_PER_STEP = IS_CHECKED ? 1 : 2048,
     PENDING_KEPT = IS_CHECKED ? 4 : 4096,
 };
 
 struct condition {
-    uint32_t hashes[ATTRIBUTE_MATCHES_MAX];
+    struct hash_lookup lookups[ATTRIBUTE_MATCHES_MAX]; // one for each alternative
     uint32_t count;
 };
 
 struct attribute_cursor {
-    struct disk *disk;
     struct version_vector watermark;
     struct attribute_tail *tail;
     uint32_t tail_postings;
@@ -43,6 +42,13 @@ struct attribute_cursor {
     bool is_unsorted;
     struct buffer room;
 };
+
+static void condition_rest(struct condition *condition)
+{
+    for (uint32_t i = 0; i < condition->count; i++) {
+        hash_lookup_rest(&condition->lookups[i]);
+    }
+}
 
 // --- Opening -------------------------------------------------------------------------------------
 
@@ -83,10 +89,10 @@ static int copy_state(struct attribute_cursor *cursor, const struct attribute_in
 }
 
 // Returns the number of conditions whose keys are indexed.
-static uint32_t list_conditions(const struct attribute_index *attributes,
-                                const struct filter *filter,
+static uint32_t list_conditions(const struct index *index, const struct filter *filter,
                                 struct condition conditions[ATTRIBUTE_MATCHES_MAX])
 {
+    const struct attribute_index *attributes = &index->attributes;
     uint32_t matches_count;
     const struct attribute_match *matches = filter_attribute_matches(filter, &matches_count);
     uint32_t count = 0;
@@ -99,13 +105,15 @@ static uint32_t list_conditions(const struct attribute_index *attributes,
             conditions[count++].count = 0;
         }
         struct condition *condition = &conditions[count - 1];
-        condition->hashes[condition->count++] =
-            attribute_hash(attributes->seed, matches[i].name, matches[i].value);
+        condition->lookups[condition->count++] = (struct hash_lookup){
+            .disk = index->disk,
+            .hash = attribute_hash(attributes->seed, matches[i].name, matches[i].value),
+        };
     }
     return count;
 }
 
-static int estimate_condition(struct attribute_cursor *cursor, const struct condition *condition,
+static int estimate_condition(const struct attribute_cursor *cursor, struct condition *condition,
                               struct attribute_estimate *estimate_out)
 {
     const size_t count = cursor->segments_count;
@@ -114,8 +122,7 @@ static int estimate_condition(struct attribute_cursor *cursor, const struct cond
     for (size_t i = 0; i < sampled; i++) {
         const struct attribute_segment *segment = &cursor->segments[i * count / sampled];
         for (uint32_t j = 0; j < condition->count; j++) {
-            int err = attribute_segment_count(cursor->disk, segment, condition->hashes[j],
-                                              &cursor->room, &estimate.hits);
+            int err = hash_lookup_count(&condition->lookups[j], segment, &estimate.hits);
             if (err) {
                 return err;
             }
@@ -124,19 +131,20 @@ static int estimate_condition(struct attribute_cursor *cursor, const struct cond
     }
     estimate.hits = sampled > 0 ? estimate.hits * count / sampled : 0;
     for (uint32_t j = 0; cursor->tail && j < condition->count; j++) {
-        estimate.hits +=
-            attribute_tail_estimate(cursor->tail, cursor->tail_postings, condition->hashes[j]);
+        estimate.hits += attribute_tail_estimate(cursor->tail, cursor->tail_postings,
+                                                 condition->lookups[j].hash);
     }
     *estimate_out = estimate;
     return 0;
 }
 
-static int choose_condition(struct attribute_cursor *cursor, const struct condition *conditions,
+static int choose_condition(struct attribute_cursor *cursor, struct condition *conditions,
                             uint32_t count, struct attribute_estimate *best)
 {
     for (uint32_t i = 0; i < count; i++) {
         struct attribute_estimate estimate;
         int err = estimate_condition(cursor, &conditions[i], &estimate);
+        condition_rest(&conditions[i]);
         if (err) {
             return err;
         }
@@ -155,7 +163,7 @@ int attribute_cursor_open(struct index *index, const struct filter *filter, stru
     assert(scan.upper);
     struct attribute_index *attributes = &index->attributes;
     struct condition conditions[ATTRIBUTE_MATCHES_MAX];
-    const uint32_t count = list_conditions(attributes, filter, conditions);
+    const uint32_t count = list_conditions(index, filter, conditions);
     *cursor_out = NULL;
     if (count == 0) {
         return 0;
@@ -164,7 +172,6 @@ int attribute_cursor_open(struct index *index, const struct filter *filter, stru
     if (!cursor) {
         return ERR_MEMORY;
     }
-    cursor->disk = index->disk;
     cursor->may_pause = scan.selection != NULL;
     pthread_mutex_lock(&attributes->lock);
     int err = copy_state(cursor, attributes, scan);
@@ -274,12 +281,12 @@ static int add_tail_hits(struct attribute_cursor *cursor, uint32_t hash)
 }
 
 static int add_segment_hits(struct attribute_cursor *cursor,
-                            const struct attribute_segment *segment, uint32_t hash)
+                            const struct attribute_segment *segment, struct hash_lookup *lookup)
 {
     struct hit_list list;
     struct index_hit hit;
     cursor->lookups++;
-    int result = attribute_segment_find(cursor->disk, segment, hash, &cursor->room, &list);
+    int result = hash_lookup_find(lookup, segment, &cursor->room, &list);
     while (result == 0 && (result = hit_list_next(&list, &hit)) == 0) {
         result = pending_add(cursor, &hit);
     }
@@ -292,8 +299,9 @@ static int read_hits(struct attribute_cursor *cursor, const struct attribute_seg
     pending_keep(cursor, cursor->taken, pending_count(cursor));
     cursor->taken = 0;
     for (uint32_t i = 0; i < cursor->condition.count; i++) {
-        const uint32_t hash = cursor->condition.hashes[i];
-        int err = segment ? add_segment_hits(cursor, segment, hash) : add_tail_hits(cursor, hash);
+        struct hash_lookup *lookup = &cursor->condition.lookups[i];
+        int err = segment ? add_segment_hits(cursor, segment, lookup)
+                          : add_tail_hits(cursor, lookup->hash);
         if (err) {
             return err;
         }
@@ -359,7 +367,7 @@ static bool must_pause(const struct attribute_cursor *cursor, uint64_t near)
            MAX(near, cursor->first) - MIN(near, cursor->first) > CHUNK_EVENTS_MAX;
 }
 
-int attribute_cursor_take(struct attribute_cursor *cursor, struct index_hit *hit_out)
+static int take_next(struct attribute_cursor *cursor, struct index_hit *hit_out)
 {
     for (int err = 0;;) {
         uint64_t near = 0;
@@ -388,6 +396,13 @@ int attribute_cursor_take(struct attribute_cursor *cursor, struct index_hit *hit
             return err;
         }
     }
+}
+
+int attribute_cursor_take(struct attribute_cursor *cursor, struct index_hit *hit_out)
+{
+    int result = take_next(cursor, hit_out);
+    condition_rest(&cursor->condition);
+    return result;
 }
 
 void attribute_cursor_continue(struct attribute_cursor *cursor)

@@ -11,12 +11,13 @@
 #include "storage/index/row_format.h"
 #include "storage/store.h"
 
-enum { KIND_HEAD, KIND_SEGMENT, KIND_BUCKET, KIND_LIST };
+enum { KIND_SEGMENT, KIND_BUCKET, KIND_LIST };
 
 enum {
     KEY_PREFIX = 'a',
-    KEY_LENGTH_MAX = 10,
-    NEIGHBOUR_SEGMENTS = 64,
+    KEY_BEGIN_LENGTH = 7,
+    KEY_LENGTH_MAX = KEY_BEGIN_LENGTH + 5,
+    NEIGHBOUR_SEGMENTS = 16,
     DESCRIPTION_LENGTH = 27,
     BUCKET_HITS_MAX = 32, // of one hash
     POSITION_CONTINUES = 64,
@@ -26,7 +27,7 @@ enum {
     BATCH_BYTES_MAX = 256 * 1024,
 };
 
-static const uint8_t HEAD_KEY[] = {KEY_PREFIX, KIND_HEAD};
+static const uint8_t HEAD_KEY[] = {KEY_PREFIX, 0};
 const struct bytes ATTRIBUTE_HEAD_KEY = {.data = HEAD_KEY, .length = sizeof HEAD_KEY};
 
 bool attribute_index_has_key(struct bytes key)
@@ -34,12 +35,20 @@ bool attribute_index_has_key(struct bytes key)
     return key.length > 0 && key.data[0] == KEY_PREFIX;
 }
 
-static struct bytes key_begin(uint8_t key[KEY_LENGTH_MAX], uint8_t kind, uint32_t number)
+// Returns the place after the kind.
+static uint8_t *key_begin(uint8_t key[KEY_LENGTH_MAX], uint8_t kind, uint32_t number)
 {
     key[0] = KEY_PREFIX;
-    key[1] = kind;
-    store_be32(key + 2, number);
-    return bytes_of(key, 6);
+    key[1] = 1;
+    store_be32(key + 2, ~(number / NEIGHBOUR_SEGMENTS));
+    key[6] = kind;
+    return key + KEY_BEGIN_LENGTH;
+}
+
+static struct bytes description_key(uint8_t key[KEY_LENGTH_MAX], uint32_t number)
+{
+    *key_begin(key, KIND_SEGMENT, number) = number % NEIGHBOUR_SEGMENTS;
+    return bytes_of(key, KEY_BEGIN_LENGTH + 1);
 }
 
 static uint32_t bucket_first_hash(const struct attribute_segment *segment, uint32_t bucket)
@@ -49,17 +58,18 @@ static uint32_t bucket_first_hash(const struct attribute_segment *segment, uint3
 
 static struct bytes bucket_key(uint8_t key[KEY_LENGTH_MAX], uint32_t number, uint32_t first_hash)
 {
-    key_begin(key, KIND_BUCKET, number / NEIGHBOUR_SEGMENTS);
-    store_be16(key + 6, (uint16_t)(first_hash >> 16));
-    key[8] = number % NEIGHBOUR_SEGMENTS;
-    return bytes_of(key, 9);
+    uint8_t *at = key_begin(key, KIND_BUCKET, number);
+    store_be16(at, (uint16_t)(first_hash >> 16));
+    at[2] = number % NEIGHBOUR_SEGMENTS;
+    return bytes_of(key, KEY_BEGIN_LENGTH + 3);
 }
 
 static struct bytes list_key(uint8_t key[KEY_LENGTH_MAX], uint32_t number, uint32_t hash)
 {
-    key_begin(key, KIND_LIST, number);
-    store_be32(key + 6, hash);
-    return bytes_of(key, 10);
+    uint8_t *at = key_begin(key, KIND_LIST, number);
+    at[0] = number % NEIGHBOUR_SEGMENTS;
+    store_be32(at + 1, hash);
+    return bytes_of(key, KEY_BEGIN_LENGTH + 5);
 }
 
 int attribute_value_put(struct disk_batch *batch, struct bytes key, struct buffer *value)
@@ -281,7 +291,7 @@ static void description_put(struct disk_batch *batch, const struct attribute_seg
 {
     uint8_t bytes[KEY_LENGTH_MAX];
     uint8_t value[DESCRIPTION_LENGTH + ROW_CHECK_LENGTH];
-    const struct bytes key = key_begin(bytes, KIND_SEGMENT, segment->number);
+    const struct bytes key = description_key(bytes, segment->number);
     store_be64(value, segment->first_min);
     store_be64(value + 8, segment->first_max);
     store_be64(value + 16, segment->events);
@@ -325,7 +335,7 @@ int attribute_segment_load(struct disk *disk, uint32_t number, struct buffer *ro
 {
     uint8_t key[KEY_LENGTH_MAX];
     struct bytes value;
-    int err = attribute_value_get(disk, key_begin(key, KIND_SEGMENT, number), room, &value);
+    int err = attribute_value_get(disk, description_key(key, number), room, &value);
     if (err) {
         return err;
     }
@@ -380,15 +390,58 @@ int hit_list_next(struct hit_list *list, struct index_hit *hit_out)
     return 0;
 }
 
-// Sets the count of the hash's hits, and their place if they are in the bucket.
-static int find_entry(struct disk *disk, const struct attribute_segment *segment, uint32_t hash,
-                      struct buffer *room, struct hit_list *list)
+void hash_lookup_rest(struct hash_lookup *lookup)
 {
+    disk_iterator_close(lookup->buckets);
+    lookup->buckets = NULL;
+}
+
+static bool stands_at(const struct disk_iterator *iterator, struct bytes key)
+{
+    return disk_iterator_is_valid(iterator) && bytes_equal(disk_iterator_key(iterator), key);
+}
+
+// The bucket of the neighbouring segment is usually the neighbouring key, and a step costs much
+// less than a seek or a get.
+static int read_bucket(struct hash_lookup *lookup, uint32_t number, struct bytes key,
+                       struct bytes *value_out)
+{
+    if (!lookup->buckets) {
+        int err =
+            disk_iterator_open(lookup->disk, INDEX_POSTINGS, DISK_READ_POINT, &lookup->buckets);
+        if (err) {
+            return err;
+        }
+    } else if (number / NEIGHBOUR_SEGMENTS == lookup->number / NEIGHBOUR_SEGMENTS) {
+        if (number == lookup->number + 1) {
+            disk_iterator_next(lookup->buckets);
+        } else if (number + 1 == lookup->number) {
+            disk_iterator_previous(lookup->buckets);
+        }
+    }
+    lookup->number = number;
+    if (!stands_at(lookup->buckets, key)) {
+        disk_iterator_seek(lookup->buckets, key);
+    }
+    if (!stands_at(lookup->buckets, key)) {
+        int err = disk_iterator_status(lookup->buckets);
+        hash_lookup_rest(lookup);
+        return err ? err : ERR_CORRUPT;
+    }
+    *value_out = disk_iterator_value(lookup->buckets);
+    return row_value_verify(key, value_out);
+}
+
+// Sets the count of the hash's hits, and their place if they are in the bucket.
+static int find_entry(struct hash_lookup *lookup, const struct attribute_segment *segment,
+                      struct hit_list *list)
+{
+    const uint32_t hash = lookup->hash;
     uint8_t key[KEY_LENGTH_MAX];
     struct bytes value;
     uint64_t found = bucket_first_hash(segment, hash_prefix(hash, segment->bucket_bits));
-    int err =
-        attribute_value_get(disk, bucket_key(key, segment->number, (uint32_t)found), room, &value);
+    int err = read_bucket(lookup, segment->number,
+                          bucket_key(key, segment->number, (uint32_t)found), &value);
     if (err) {
         return err;
     }
@@ -414,25 +467,26 @@ static int find_entry(struct disk *disk, const struct attribute_segment *segment
     return err;
 }
 
-int attribute_segment_count(struct disk *disk, const struct attribute_segment *segment,
-                            uint32_t hash, struct buffer *room, uint64_t *hits)
+int hash_lookup_count(struct hash_lookup *lookup, const struct attribute_segment *segment,
+                      uint64_t *hits)
 {
     struct hit_list list;
-    int err = find_entry(disk, segment, hash, room, &list);
+    int err = find_entry(lookup, segment, &list);
     *hits += err ? 0 : list.count;
     return err;
 }
 
-int attribute_segment_find(struct disk *disk, const struct attribute_segment *segment,
-                           uint32_t hash, struct buffer *room, struct hit_list *list_out)
+int hash_lookup_find(struct hash_lookup *lookup, const struct attribute_segment *segment,
+                     struct buffer *room, struct hit_list *list_out)
 {
-    int err = find_entry(disk, segment, hash, room, list_out);
+    int err = find_entry(lookup, segment, list_out);
     if (err || list_out->count <= BUCKET_HITS_MAX) {
         return err;
     }
     uint8_t key[KEY_LENGTH_MAX];
     struct bytes value;
-    err = attribute_value_get(disk, list_key(key, segment->number, hash), room, &value);
+    err = attribute_value_get(lookup->disk, list_key(key, segment->number, lookup->hash), room,
+                              &value);
     if (!err) {
         list_out->at = value.data;
         list_out->end = value.data + value.length;

@@ -1,12 +1,13 @@
 // A segment: the postings of one tail on the disk, in buckets by the first bits of their hashes.
 //
-// All keys of the attribute index are in the family INDEX_POSTINGS, and begin with 'a' and a kind.
-// The blocks of names there begin with 0. Every value ends with the check of row_value_finish.
-//   0  the head, see attribute_index.c
-//   1  number (4): the description of a segment
-//   2  number / 64 (4), the bucket's first 16 bits (2), number % 64 (1): a bucket
-//   3  number (4), hash (4): a list of hits that is too long for its bucket
-// So one bucket of 64 segments lies together, and new segments do not rewrite old tables.
+// All keys of the attribute index are in the family INDEX_POSTINGS, and begin with 'a'. The blocks
+// of names there begin with 0. Every value ends with the check of row_value_finish. The key of the
+// head continues with 0, and the others with 1, the segment's number / 16 (4, inverted), and a
+// kind:
+//   0  number % 16 (1): the description of a segment
+//   1  the bucket's first 16 bits (2), number % 16 (1): a bucket
+//   2  number % 16 (1), hash (4): a list of hits that is too long for its bucket
+// So one seek finds a bucket of 16 segments, and new segments do not overlap old tables.
 //
 // Every bucket is written, also if it is empty, so a missing one is damage. An entry of a bucket
 // has the hash above the previous one, doubled, plus 1 if it has one hit; otherwise the count of
@@ -19,6 +20,7 @@
 
 struct disk;
 struct disk_batch;
+struct disk_iterator;
 
 enum { SEGMENT_BUCKET_POSTINGS = 128, SEGMENT_BUCKET_BITS_MAX = 16 };
 
@@ -54,9 +56,22 @@ int attribute_segment_write(struct disk *disk, const struct attribute_tail *tail
 // The following functions use `room` as scratch, and fail with ERR_CORRUPT, ERR_IO or ERR_MEMORY.
 int attribute_segment_load(struct disk *disk, uint32_t number, struct buffer *room,
                            struct attribute_segment *segment_out) MUST_CHECK;
-// Adds the number of hits of a hash to *hits.
-int attribute_segment_count(struct disk *disk, const struct attribute_segment *segment,
-                            uint32_t hash, struct buffer *room, uint64_t *hits) MUST_CHECK;
+
+// Looks one hash up in segment after segment. Set the first two members, and zero the others.
+struct hash_lookup {
+    struct disk *disk;
+    uint32_t hash;
+    uint32_t number;               // of the last segment
+    struct disk_iterator *buckets; // at its bucket, or NULL
+};
+
+// Closes the iterator, which must not be open while the disk may be emptied. The lookup stays
+// usable.
+void hash_lookup_rest(struct hash_lookup *lookup);
+
+// Adds the number of the hits in the segment to *hits.
+int hash_lookup_count(struct hash_lookup *lookup, const struct attribute_segment *segment,
+                      uint64_t *hits) MUST_CHECK;
 
 // The hits of one hash, in the order in which they were added.
 struct hit_list {
@@ -67,9 +82,8 @@ struct hit_list {
     uint16_t actor;
 };
 
-// The list is a view of `room`.
-int attribute_segment_find(struct disk *disk, const struct attribute_segment *segment,
-                           uint32_t hash, struct buffer *room,
-                           struct hit_list *list_out) MUST_CHECK;
+// The list is valid until the next use of the lookup or of `room`.
+int hash_lookup_find(struct hash_lookup *lookup, const struct attribute_segment *segment,
+                     struct buffer *room, struct hit_list *list_out) MUST_CHECK;
 // 0, INDEX_END, ERR_CORRUPT.
 int hit_list_next(struct hit_list *list, struct index_hit *hit_out) MUST_CHECK;

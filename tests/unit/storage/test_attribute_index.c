@@ -463,16 +463,21 @@ START_TEST(a_lost_or_damaged_key_of_the_index_shortens_no_read)
     fixture_index(&fixture);
     struct disk_iterator *keys;
     ck_assert_int_eq(disk_iterator_open(fixture.index, INDEX_POSTINGS, DISK_READ_POINT, &keys), 0);
-    const uint8_t kind[] = {'a', (uint8_t)(_i / 2)};
-    for (disk_iterator_seek(keys, bytes_of(kind, 2));
-         disk_iterator_is_valid(keys) && disk_iterator_key(keys).data[1] == kind[1];
+    static const size_t LENGTHS[] = {2, 8, 10, 12}; // of the head, descriptions, buckets and lists
+    size_t damaged = 0;
+    for (disk_iterator_seek(keys, ATTRIBUTE_HEAD_KEY); disk_iterator_is_valid(keys);
          disk_iterator_next(keys)) {
         const struct bytes key = disk_iterator_key(keys);
+        if (key.length != LENGTHS[_i / 2]) {
+            continue;
+        }
+        damaged++;
         ck_assert_int_eq(_i % 2 ? disk_medium_remove(fixture.index_medium, INDEX_POSTINGS, key)
                                 : disk_medium_flip(fixture.index_medium, INDEX_POSTINGS, key, 1),
                          0);
     }
     disk_iterator_close(keys);
+    ck_assert_uint_gt(damaged, 0);
     ask_at_random(10);
     fixture_index(&fixture);
     fixture_abandon(&fixture);
