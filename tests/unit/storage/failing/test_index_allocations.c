@@ -113,11 +113,41 @@ START_TEST(reading_is_an_error)
 }
 END_TEST
 
+// The attributes stay right after the failure too, because the indexer goes on without a reset.
+START_TEST(attributes_are_whole_or_an_error)
+{
+    index_fixture_init(&fixture, test_seed());
+    fixture.part_events = 200;
+    fixture.events_per_chunk_max = 20;
+    fixture.has_attributes = true;
+    index_fixture_open(&fixture);
+    index_fixture_make(&fixture, 30);
+    struct filter *filter = index_fixture_attribute_filter(1);
+    bool failed = true;
+    for (uint64_t nth = 1; failed && nth < NTH_MAX; nth++) {
+        ck_assert_int_eq(index_reset(fixture.index, &reason), 0);
+        failing_calls_arm(FAILING_ALLOCATION, nth);
+        int err = index_fixture_add(&fixture, SIZE_MAX);
+        err = err ? err : index_fixture_check_attribute(&fixture, filter, 1);
+        failed = has_failed(nth);
+        ck_assert(err == 0 || err == ERR_MEMORY);
+        ck_assert_int_eq(index_fixture_check_attribute(&fixture, filter, 1), 0);
+        ck_assert_int_eq(index_resume(fixture.index), 0);
+        index_fixture_catch_up(&fixture);
+        ck_assert_uint_eq(index_attributes_reached(fixture.index, 1), fixture.counters[0]);
+        ck_assert_int_eq(index_fixture_check_attribute(&fixture, filter, 1), 0);
+    }
+    filter_unref(filter);
+    index_fixture_deinit(&fixture);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("index_allocations");
     suite_add(suite, writing_is_an_error_and_recovered_from);
     suite_add(suite, opening_is_an_error);
     suite_add(suite, reading_is_an_error);
+    suite_add(suite, attributes_are_whole_or_an_error);
     return check_main(suite);
 }

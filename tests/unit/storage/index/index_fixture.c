@@ -46,6 +46,10 @@ void index_fixture_open(struct index_fixture *fixture)
     ck_assert_int_eq(
         index_open(fixture->disk, fixture->memory_bytes_max, 7, &fixture->index, &emptied), 0);
     fixture->was_reset = emptied.text[0] != '\0';
+    if (fixture->has_attributes) {
+        ck_assert_int_eq(index_attributes_open(fixture->index, NULL), 0);
+        fixture->index->attributes.segment_postings = fixture->part_events / 2;
+    }
     fixture->index->part_events_min = fixture->part_events / 2;
     fixture->index->part_events_max = fixture->part_events;
     if (fixture->place_events > 0) {
@@ -118,7 +122,13 @@ void index_fixture_make_chunk(struct index_fixture *fixture, uint16_t actor, uin
         size_t before = chunk->body.length;
         struct bytes data = bytes_of(DATA, random_below(&fixture->random, sizeof DATA));
         struct bytes name = bytes_of_text(index_fixture_name(names[i]));
-        ck_assert_int_eq(event_append(&chunk->body, name, data, bytes_of(NULL, 0)), 0);
+        const struct attribute attribute = {.key = bytes_of_text("name"), .value = name};
+        struct buffer pairs = {0};
+        if (fixture->has_attributes) {
+            ck_assert_int_eq(attributes_append(&pairs, &attribute, 1, (struct event_id){0}), 0);
+        }
+        ck_assert_int_eq(event_append(&chunk->body, name, data, buffer_bytes(&pairs)), 0);
+        buffer_deinit(&pairs);
         chunk->names[i] = names[i];
         chunk->bytes[i] = (uint32_t)(chunk->body.length - before);
     }
@@ -160,6 +170,9 @@ int index_fixture_add(struct index_fixture *fixture, size_t count)
         int err = index_add(index, ordinal, &chunk->header, buffer_bytes(&chunk->body));
         if (!err && index_wants_flush(index)) {
             err = index_flush(index, random_below(&fixture->random, 4) == 0);
+        }
+        while (!err && index_attributes_want_write(index)) {
+            err = index_attributes_write(index);
         }
         if (err) {
             return err;
@@ -460,4 +473,53 @@ void index_fixture_check(struct index_fixture *fixture)
     struct filter *filter = index_fixture_random_filter(fixture);
     index_fixture_check_names(fixture, filter, 1 + (uint32_t)random_below(random, 300));
     filter_unref(filter);
+}
+
+struct filter *index_fixture_attribute_filter(unsigned name)
+{
+    const struct attribute_match match = {.name = bytes_of_text("name"),
+                                          .value = bytes_of_text(index_fixture_name(name))};
+    const struct filter_conditions conditions = {.attributes = &match, .attributes_count = 1};
+    struct filter *filter;
+    struct reason reason;
+    ck_assert_int_eq(filter_new_with(NULL, 0, &conditions, &filter, &reason), 0);
+    return filter;
+}
+
+// The order of the ids does not matter to it.
+static uint64_t digest_of(uint64_t counter, uint16_t actor)
+{
+    return counter * counter * 7 + counter * actor;
+}
+
+int index_fixture_check_attribute(const struct index_fixture *fixture, struct filter *filter,
+                                  unsigned name)
+{
+    struct version_entry ends[INDEX_ACTORS];
+    for (unsigned i = 0; i < INDEX_ACTORS; i++) {
+        ends[i] = (struct version_entry){fixture->counters[i] + 1, (uint16_t)(i + 1)};
+    }
+    const struct version_vector upper = {.entries = ends, .count = INDEX_ACTORS};
+    const struct index_scan scan = {.is_ruled_out = true, .upper = &upper};
+    struct version_vector watermark = {0};
+    struct index_cursor *cursor = NULL;
+    uint64_t sum = 0;
+    int result = index_cursor_open(fixture->index, filter, scan, &cursor, &watermark);
+    for (struct index_hit hit; result == 0 && (result = index_cursor_next(cursor, &hit)) == 0;) {
+        for (uint64_t left = hit.positions; left != 0; left &= left - 1) {
+            sum += digest_of(hit.first + (unsigned)__builtin_ctzll(left), hit.actor);
+        }
+    }
+    for (size_t i = 0; i < fixture->chunks_count; i++) {
+        const struct chunk_header *header = &fixture->chunks[i].header;
+        const bool is_covered = header->first <= version_vector_get(&watermark, header->actor);
+        for (unsigned j = 0; is_covered && j < header->count; j++) {
+            sum -= fixture->chunks[i].names[j] == name ? digest_of(header->first + j, header->actor)
+                                                       : 0;
+        }
+    }
+    ck_assert(result < 0 || (result == INDEX_END && sum == 0));
+    index_cursor_close(cursor);
+    version_vector_deinit(&watermark);
+    return result < 0 ? result : 0;
 }

@@ -35,6 +35,7 @@ struct index_fixture {
     uint32_t place_events; // at most, if it has several windows; 0: the index decides
     uint64_t memory_bytes_max;
     uint64_t now_ms;
+    bool has_attributes;   // each event has its name in the attribute "name"
     unsigned pauses_count; // that index_fixture_check_pauses has met
 };
 
@@ -72,5 +73,9 @@ void index_fixture_check_names(struct index_fixture *fixture, struct filter *fil
                                uint32_t rows_max);
 // All hits of the filter in both directions, from a cursor that may pause.
 void index_fixture_check_pauses(struct index_fixture *fixture, struct filter *filter);
+// Compares the hits of an attribute with the chunks inside their watermark. Any thread; 0 or ERR_*.
+int index_fixture_check_attribute(const struct index_fixture *fixture, struct filter *filter,
+                                  unsigned name);
+struct filter *index_fixture_attribute_filter(unsigned name);
 // Some of everything.
 void index_fixture_check(struct index_fixture *fixture);

@@ -9,6 +9,7 @@
 enum { READERS = 3, READS_MIN = 20 };
 
 static struct index_fixture fixture;
+static struct filter *by_attribute;
 static atomic_bool is_done;
 
 // The hits of name 0 among the chunks that the watermark covers. The model does not change while
@@ -71,6 +72,7 @@ static void *run_reader(void *context)
     uint64_t events_before = 0;
     for (int i = 0; i < READS_MIN || !atomic_load(&is_done); i++) {
         read_hits(filter, i % 2 == 0);
+        ck_assert_int_eq(index_fixture_check_attribute(&fixture, by_attribute, 0), 0);
         uint64_t events = read_events(filter);
         ck_assert_uint_ge(events, events_before);
         events_before = events;
@@ -85,6 +87,8 @@ START_TEST(readers_see_whole_states)
     index_fixture_init(&fixture, test_seed());
     fixture.part_events = 400;
     fixture.names_count = 300;
+    fixture.has_attributes = true;
+    by_attribute = index_fixture_attribute_filter(0);
     index_fixture_open(&fixture);
     index_fixture_make(&fixture, 600);
     struct filter *filter = index_fixture_filter((const char *[]){index_fixture_name(0)}, 1);
@@ -100,6 +104,7 @@ START_TEST(readers_see_whole_states)
         pthread_join(readers[i], NULL);
     }
     filter_unref(filter);
+    filter_unref(by_attribute);
     index_fixture_deinit(&fixture);
 }
 END_TEST
