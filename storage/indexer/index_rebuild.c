@@ -8,12 +8,16 @@
 
 #include <assert.h>
 
+#include "proto/base/limits.h"
 #include "storage/index/attribute_index.h"
 #include "storage/indexer/indexer_state.h"
 #include "storage/store_state.h"
 
 enum {
     STALE_EVENTS_MIN = 1 << 20,
+    // With many attributes, an event takes hundreds of bytes of the index instead of a few.
+    LARGE_INDEX_BYTES = 8 * MIB,
+    LARGE_INDEX_DIVISOR = 128, // of the minimum of stale events
     EMPTIED_NAMES_MIN = 1 << 15,
     EMPTIED_PER_LIVE_NAME = 3,
     EVENTS_PER_NAME = 16, // adding a name costs as much as adding so many events
@@ -67,10 +71,12 @@ static bool is_worthwhile(struct store *store)
     uint64_t stale = indexed > status.events ? indexed - status.events : 0;
     uint64_t stale_min =
         store->config.index_stale_min ? store->config.index_stale_min : STALE_EVENTS_MIN;
-    uint64_t room = store->config.reserve_bytes / 2 + disk_used_bytes(store->index_disk) / 2;
+    uint64_t used = disk_used_bytes(store->index_disk);
+    uint64_t room = store->config.reserve_bytes / 2 + used / 2;
     uint64_t cost = status.events + store->indexer->rebuild.stubs;
     uint64_t emptied = index_emptied_count(store->index);
-    bool has_stale_events = stale >= stale_min && stale >= cost;
+    bool is_large = used >= LARGE_INDEX_BYTES && stale > stale_min / LARGE_INDEX_DIVISOR;
+    bool has_stale_events = (stale >= stale_min || is_large) && stale >= cost;
     bool has_stale_names =
         emptied >= (stale_min < EMPTIED_NAMES_MIN ? stale_min : EMPTIED_NAMES_MIN) &&
         emptied >= EMPTIED_PER_LIVE_NAME * status.namespaces &&

@@ -1,6 +1,7 @@
 // A second index replaces the first when half of it is stale, without any read noticing; until
 // then, pages of namespaces leave out empty names and correct or mark counts that are too high.
 
+#include "proto/base/limits.h"
 #include "proto/model/reading/namespace_row.h"
 #include "storage/index/internal.h"
 #include "storage/indexer/indexer_state.h"
@@ -140,6 +141,31 @@ START_TEST(the_second_index_has_only_the_events_that_are_left)
     ck_assert_uint_gt(index_ordinal(fixture.store->index), 0);
     ck_assert_uint_eq(check_page("/kind*/*"), 0);
     ck_assert_int_eq(fixture_read_matching(&fixture, "/kind0/name7"), 0);
+    fixture_close(&fixture);
+    fixture_deinit(&fixture);
+}
+END_TEST
+
+// A large value stands in for the postings of many attributes.
+START_TEST(a_large_index_does_not_wait_for_as_many_stale_events)
+{
+    static uint8_t ballast[8 * MIB];
+    open_with_events();
+    fixture.store->config.index_stale_min = 100000;
+    fixture_remove_held(&fixture, "/kind[12]/*");
+    sweep();
+    store_step_census(fixture.store);
+    fixture_index(&fixture);
+    ck_assert_uint_gt(index_events(fixture.store->index), fixture.events_count);
+
+    struct disk_batch *batch = disk_batch_new(fixture.index);
+    disk_batch_put(batch, INDEX_POSTINGS, bytes_of_text("ballast"),
+                   bytes_of(ballast, sizeof ballast));
+    ck_assert_int_eq(disk_write(fixture.index, batch), 0);
+    disk_batch_free(batch);
+    rebuild(1000);
+    ck_assert_uint_eq(check_page("/kind*/*"), 0);
+    ck_assert_uint_eq(index_events(fixture.store->index), fixture.events_count);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }
@@ -375,6 +401,7 @@ int main(void)
     suite_add(suite, pages_omit_empty_names_and_correct_stale_counts);
     suite_add(suite, an_index_that_is_mostly_fresh_stays);
     suite_add_loop(suite, the_second_index_has_only_the_events_that_are_left, 0, 2);
+    suite_add(suite, a_large_index_does_not_wait_for_as_many_stale_events);
     suite_add(suite, a_cursor_of_the_first_index_does_not_cost_the_second);
     suite_add_loop(suite, the_index_lacks_no_events_that_a_power_failure_brings_back, 0, 2);
     suite_add(suite, emptied_names_leave_pages_and_the_count_until_they_get_an_event);
