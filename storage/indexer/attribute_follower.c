@@ -3,12 +3,28 @@
 // the indexing thread fetches the missing chunks along their strands, a few between its other
 // steps. Nothing waits for this work, because reads scan the events that the attribute index lacks.
 //
-// A chunk that cannot be read holds up its actor until it is repaired or given up.
+// A chunk that cannot be read holds up its actor until it is repaired or given up. It is tried
+// again only rarely, because a bad sector can block the thread for seconds.
 
+#include "proto/base/planted.h"
 #include "storage/index/attribute_index.h"
 #include "storage/indexer/indexer_state.h"
 
-enum { CHUNKS_PER_STEP = 64, BYTES_PER_STEP = 1 << 18 };
+enum { CHUNKS_PER_STEP = 64, BYTES_PER_STEP = 1 << 18, STEPS_PER_RETRY = IS_CHECKED ? 1 : 4096 };
+
+static void allow_retries_if_due(struct store *store)
+{
+    struct indexer *indexer = store->indexer;
+    pthread_mutex_lock(&store->damage.lock);
+    const uint32_t repaired = store->damage.repaired;
+    pthread_mutex_unlock(&store->damage.lock);
+    if (++indexer->unreadable.steps >= STEPS_PER_RETRY ||
+        repaired != indexer->unreadable.repaired) {
+        version_vector_clear(&indexer->unreadable.counters);
+        indexer->unreadable.steps = 0;
+        indexer->unreadable.repaired = repaired;
+    }
+}
 
 // Returns 0 or ERR_MEMORY. It adds nothing if the log cannot be read there.
 static int add_next(struct store *store, struct index *index, struct disk_iterator *strands,
@@ -19,7 +35,12 @@ static int add_next(struct store *store, struct index *index, struct disk_iterat
     struct chunk_header header;
     struct reason ignored;
     struct bytes body = {0};
-    int result = strand_find_next(strands, reached.actor, reached.counter + 1, &place);
+    struct version_vector *unreadable = &store->indexer->unreadable.counters;
+    const uint64_t next = reached.counter + 1;
+    if (version_vector_get(unreadable, reached.actor) == next) {
+        return 0;
+    }
+    int result = strand_find_next(strands, reached.actor, next, &place);
     if (result == 0 && place.record.is_hollow) {
         return index_attributes_pass(index, place.actor, place.record.last);
     }
@@ -34,7 +55,9 @@ static int add_next(struct store *store, struct index *index, struct disk_iterat
             return index_attributes_add(index, &header, body);
         }
     }
-    return result == ERR_MEMORY ? result : 0;
+    return result == 0 || result == ERR_MEMORY
+               ? result
+               : version_vector_set(unreadable, reached.actor, next);
 }
 
 // Adds some chunks of the actor that is furthest behind and can go on. 0 or ERR_*.
@@ -80,6 +103,7 @@ int attribute_follower_step(struct store *store, struct index *index, bool may_f
     if (!may_fetch || !index_attributes_find_lag(index, &reached)) {
         return 0;
     }
+    allow_retries_if_due(store);
     store_begin_reading(store);
     int err = add_some(store, index, reached, has_worked);
     store_end_reading(store);

@@ -67,6 +67,7 @@ static void index_begin_again(struct store *store, const char *why)
     store->indexer->emptied_ordinal = store->published.ordinal;
     pthread_mutex_unlock(&store->published.lock);
     store->indexer->unflushed_events = 0;
+    version_vector_clear(&store->indexer->unreadable.counters); // they may have been given up
     atomic_store(&store->indexer->lacks_room, false);
     atomic_store(&store->indexer->is_broken, result != 0);
     atomic_store(&store->indexer->lost, result);

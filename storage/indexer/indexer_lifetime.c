@@ -28,6 +28,7 @@ void indexer_close(struct store *store)
     index_rebuild_delete_old(store);
     index_close(store->index);
     version_vector_deinit(&indexer->vector);
+    version_vector_deinit(&indexer->unreadable.counters);
     buffer_deinit(&indexer->listing.next);
     buffer_deinit(&indexer->chunk);
     buffer_deinit(&indexer->scratch);

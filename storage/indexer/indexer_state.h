@@ -40,6 +40,12 @@ struct indexer {
     _Atomic uint64_t keys_doubled; // see store_keys_doubled
     _Atomic uint64_t system_names; // the number of system namespaces in the index
 
+    struct {                            // attribute_follower.c
+        struct version_vector counters; // at which the log could not be read
+        unsigned steps;                 // since these were last forgotten
+        uint32_t repaired;              // the count of repaired chunks then
+    } unreadable;
+
     struct { // index_survey.c
         atomic_bool is_look_due;
         atomic_bool is_census; // has asked for that look

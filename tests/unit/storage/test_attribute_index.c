@@ -454,6 +454,42 @@ START_TEST(a_damaged_chunk_is_never_taken_for_absent_and_is_added_after_its_repa
 }
 END_TEST
 
+// A read of a bad sector can take seconds, and appends wait for the indexing thread.
+START_TEST(an_unreadable_old_chunk_is_not_read_again_at_each_step)
+{
+    uint8_t bytes[EVENT_ID_KEY_LENGTH] = {0};
+    const struct bytes key = bytes_of(bytes, sizeof bytes);
+    struct buffer copy = {0};
+    begin();
+    const struct event_id id = {fixture_produce(&fixture, 5), 1};
+    run_without_attributes(10);
+    event_id_encode_key(id, bytes);
+    ck_assert_int_eq(disk_get(fixture.log, LOG_CHUNKS, key, &copy), 0);
+    ck_assert_int_eq(disk_medium_flip(fixture.log_medium, LOG_CHUNKS, key, 8 * copy.length - 1), 0);
+    fixture_index(&fixture);
+    ck_assert_uint_eq(fixture.store->damage.open, 1);
+    damage_clear(&fixture.store->damage);
+    fill(5);
+    ck_assert_uint_eq(fixture.store->damage.open, 0);
+    ck_assert_uint_eq(index_attributes_reached(fixture.store->index, 2), fixture.peers[0].last);
+
+    if (_i == 0) {
+        struct append append = {.kind = APPEND_REPAIR, .bytes = buffer_bytes(&copy)};
+        ck_assert_int_eq(fixture_submit(&fixture, &append), 0);
+    } else { // the fault passes by itself
+        ck_assert_int_eq(disk_medium_flip(fixture.log_medium, LOG_CHUNKS, key, 8 * copy.length - 1),
+                         0);
+        for (unsigned i = 0; i < 5000; i++) {
+            (void)store_step_index(fixture.store);
+        }
+    }
+    fixture_index(&fixture);
+    check_indexed();
+    buffer_deinit(&copy);
+    end();
+}
+END_TEST
+
 START_TEST(a_lost_or_damaged_key_of_the_index_shortens_no_read)
 {
     begin();
@@ -579,6 +615,7 @@ int main(void)
     suite_add(suite, the_keys_of_the_system_of_mqtt_and_of_links_are_left_out);
     suite_add_loop(suite, a_damaged_chunk_is_never_taken_for_absent_and_is_added_after_its_repair,
                    0, 2);
+    suite_add_loop(suite, an_unreadable_old_chunk_is_not_read_again_at_each_step, 0, 2);
     suite_add_loop(suite, a_lost_or_damaged_key_of_the_index_shortens_no_read, 0, 8);
     suite_add(suite, removed_events_stay_hidden_and_a_second_index_has_the_attributes);
     suite_add(suite, a_full_disk_bounds_the_tail_and_shortens_no_read);
