@@ -296,16 +296,13 @@ int strand_find_next(struct disk_iterator *strands, uint16_t actor, uint64_t cou
 int strand_find_from(struct disk_iterator *strands, uint16_t actor, uint64_t counter,
                      struct chunk_place *place_out) MUST_CHECK;
 
-enum { STRAND_FINDER_RANGES = 8 };
-
-// Finds the records of many ids. It remembers an empty range of each of a few actors, because a
-// seek into a range passes the tombstones of its chunks. Zero-initialised is ready.
+// Finds the records of many ids. It remembers where empty ranges begin, because a seek into a range
+// passes the tombstones of its chunks. Zero-initialised is ready.
 struct strand_finder {
     struct disk_iterator *strands;
     struct chunk_place place; // the last one that a seek has found
-    struct chunk_place ranges[STRAND_FINDER_RANGES];
-    struct chunk_place replaced; // the last range that has left them: ids often alternate
-    bool has_renewed;            // a range was read again since the last close
+    struct buffer ranges;     // struct known_range, sorted by actor and first counter
+    uint64_t closes_count;
 };
 
 // Returns the record that includes the id, until the next call. NULL: there is none, or an error.
@@ -313,6 +310,7 @@ const struct chunk_place *strand_finder_find(struct strand_finder *finder, struc
                                              struct event_id id);
 // Call it before the sweep may go on. The finder stays usable, and keeps its empty ranges.
 void strand_finder_close(struct strand_finder *finder);
+void strand_finder_deinit(struct strand_finder *finder);
 
 // The record of `actor` that includes `counter`. 0, STRAND_NONE, ERR_*.
 int strand_place_of(struct store *store, uint16_t actor, uint64_t counter,

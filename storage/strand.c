@@ -1,5 +1,7 @@
 // Finding chunks: the place of a counter in its actor's strand, and the chunk at a place, checked
 // as it enters memory.
+#include <string.h>
+
 #include "proto/base/limits.h"
 #include "proto/model/events/chunk.h"
 #include "proto/model/events/namespace.h"
@@ -166,27 +168,92 @@ static bool place_has(const struct chunk_place *place, struct event_id id)
            id.counter <= place->record.last;
 }
 
+// A name may have events in thousands of ranges, and the next name in the same ones.
+enum { KNOWN_RANGES_MAX = 4096 };
+
+struct known_range {
+    struct chunk_place place;
+    uint64_t closes_count; // of the finder, when `place` was read
+};
+
+static struct known_range *known_ranges(const struct strand_finder *finder)
+{
+    return (struct known_range *)(void *)finder->ranges.data;
+}
+
+// Returns the number of known ranges that do not begin after the id.
+static size_t count_ranges_up_to(const struct strand_finder *finder, struct event_id id)
+{
+    size_t low = 0;
+    for (size_t high = finder->ranges.length / sizeof(struct known_range); low < high;) {
+        const size_t middle = low + (high - low) / 2;
+        const struct chunk_place *place = &known_ranges(finder)[middle].place;
+        if (place->actor < id.actor || (place->actor == id.actor && place->first <= id.counter)) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+// Since the last close, the sweep may have extended the range, or joined it to the one before it.
+// Returns false if no empty range begins there any more.
+static bool renew_range(const struct strand_finder *finder, struct disk *log,
+                        struct known_range *range)
+{
+    if (range->closes_count == finder->closes_count) {
+        return true;
+    }
+    const struct event_id first = {.counter = range->place.first, .actor = range->place.actor};
+    range->closes_count = finder->closes_count;
+    return strand_get(log, first, &range->place) == 0 && range->place.record.is_empty;
+}
+
+static const struct chunk_place *find_known_range(struct strand_finder *finder, struct disk *log,
+                                                  struct event_id id)
+{
+    for (size_t count = count_ranges_up_to(finder, id); count > 0; count--) {
+        struct known_range *range = &known_ranges(finder)[count - 1];
+        if (range->place.actor != id.actor) {
+            return NULL;
+        }
+        if (renew_range(finder, log, range)) {
+            return place_has(&range->place, id) ? &range->place : NULL;
+        }
+        memmove(range, range + 1, finder->ranges.length - count * sizeof *range);
+        finder->ranges.length -= sizeof *range;
+    }
+    return NULL;
+}
+
+// Without memory, the range only costs another seek.
+static void add_known_range(struct strand_finder *finder, const struct chunk_place *place)
+{
+    if (finder->ranges.length == KNOWN_RANGES_MAX * sizeof(struct known_range)) {
+        buffer_clear(&finder->ranges);
+    }
+    if (buffer_reserve(&finder->ranges, sizeof(struct known_range))) {
+        return;
+    }
+    const struct event_id first = {.counter = place->first, .actor = place->actor};
+    const size_t at = count_ranges_up_to(finder, first);
+    struct known_range *range = &known_ranges(finder)[at];
+    memmove(range + 1, range, finder->ranges.length - at * sizeof *range);
+    *range = (struct known_range){.place = *place, .closes_count = finder->closes_count};
+    finder->ranges.length += sizeof *range;
+}
+
 const struct chunk_place *strand_finder_find(struct strand_finder *finder, struct disk *log,
                                              struct event_id id)
 {
-    struct chunk_place *range = &finder->ranges[id.actor % STRAND_FINDER_RANGES];
     struct chunk_place *place = &finder->place;
     if (place_has(place, id)) {
         return place;
     }
-    if (range->actor == id.actor && id.counter > range->record.last && !finder->has_renewed) {
-        const struct event_id first = {.counter = range->first, .actor = range->actor};
-        finder->has_renewed = true;
-        if (strand_get(log, first, place) == 0 && place->record.is_empty) {
-            *range = *place; // it may have grown
-        }
-        *place = (struct chunk_place){0};
-    }
-    if (place_has(range, id)) {
+    const struct chunk_place *range = find_known_range(finder, log, id);
+    if (range) {
         return range;
-    }
-    if (place_has(&finder->replaced, id)) {
-        return &finder->replaced;
     }
     if (!finder->strands &&
         disk_iterator_open(log, LOG_STRANDS, DISK_READ_POINT, &finder->strands) != 0) {
@@ -197,8 +264,7 @@ const struct chunk_place *strand_finder_find(struct strand_finder *finder, struc
         return NULL;
     }
     if (place->record.is_empty) {
-        finder->replaced = *range;
-        *range = *place;
+        add_known_range(finder, place);
     }
     return place;
 }
@@ -208,7 +274,13 @@ void strand_finder_close(struct strand_finder *finder)
     disk_iterator_close(finder->strands);
     finder->strands = NULL;
     finder->place = (struct chunk_place){0};
-    finder->has_renewed = false;
+    finder->closes_count++;
+}
+
+void strand_finder_deinit(struct strand_finder *finder)
+{
+    strand_finder_close(finder);
+    buffer_deinit(&finder->ranges);
 }
 
 int strand_place_of(struct store *store, uint16_t actor, uint64_t counter,

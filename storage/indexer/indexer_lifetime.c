@@ -33,6 +33,7 @@ void indexer_close(struct store *store)
     buffer_deinit(&indexer->chunk);
     buffer_deinit(&indexer->scratch);
     buffer_deinit(&indexer->doubled);
+    strand_finder_deinit(&indexer->survey.finder);
     pthread_mutex_destroy(&indexer->lock);
     pthread_mutex_destroy(&indexer->old.lock);
     pthread_cond_destroy(&indexer->changed);

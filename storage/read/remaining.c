@@ -13,7 +13,7 @@ enum { BYTES_PER_COST = 4096 };
 
 void remaining_deinit(struct remaining *remaining)
 {
-    strand_finder_close(&remaining->finder);
+    strand_finder_deinit(&remaining->finder);
     buffer_deinit(&remaining->chunk);
     buffer_deinit(&remaining->scratch);
 }

@@ -348,6 +348,7 @@ START_TEST(ids_that_alternate_between_two_empty_ranges_need_no_further_seeks)
         ck_assert_int_eq(finder.strands != NULL, i < 2);
         strand_finder_close(&finder);
     }
+    strand_finder_deinit(&finder);
     fixture_close(&fixture);
     fixture_deinit(&fixture);
 }

@@ -522,6 +522,70 @@ START_TEST(only_the_first_read_from_inside_a_swept_range_seeks_back_through_it)
 }
 END_TEST
 
+static unsigned back_seeks;
+
+static void count_back_seek(struct disk_iterator *iterator, struct bytes key)
+{
+    back_seeks++;
+    memory_ops->iterator_seek_for_prev(iterator, key);
+}
+
+// Each name has an event in every range, so the survey visits the ranges in turn.
+START_TEST(the_survey_of_many_names_seeks_back_through_each_empty_range_once)
+{
+    enum { RANGES = 20 };
+    uint64_t last = 0;
+    test_begin();
+    for (unsigned i = 0; i < RANGES; i++) {
+        last = append_to_sharing_names(SHARING_NAMES, CHUNK_EVENTS_MAX);
+        (void)append_event("/kept", bytes_of_text("x"));
+    }
+    fixture_index(&fixture);
+    fixture.store->indexer->is_flush_due = true;
+    fixture_index(&fixture);
+    erase_range("/keys/*", 1, last);
+    back_seeks = 0;
+    counting_ops.iterator_seek_for_prev = count_back_seek;
+    atomic_store(&fixture.store->indexer->survey.is_look_due, true);
+    while (index_survey_step(fixture.store)) {
+    }
+    ck_assert_uint_eq(index_emptied_count(fixture.store->index), SHARING_NAMES);
+    ck_assert_uint_lt(back_seeks, RANGES + 10); // live names need a few
+    test_end();
+}
+END_TEST
+
+START_TEST(a_finder_follows_ranges_that_grow_and_join_without_seeking_back)
+{
+    enum { RANGES = 5, STEPS = 8 };
+    struct strand_finder finder = {0};
+    uint64_t ids[RANGES][STEPS];
+    test_begin();
+    for (unsigned i = 0; i < RANGES * STEPS; i++) {
+        char name[40];
+        snprintf(name, sizeof name, "/step/%u", i % STEPS);
+        ids[i / STEPS][i % STEPS] = append_event(name, bytes_of_text("x"));
+    }
+    counting_ops.iterator_seek_for_prev = count_back_seek;
+    for (unsigned step = 0; step < STEPS; step++) {
+        char name[40];
+        snprintf(name, sizeof name, "/step/%u", step);
+        erase_range(name, 1, ids[RANGES - 1][step]);
+        back_seeks = 0;
+        for (unsigned i = RANGES; i-- > 0;) {
+            const struct event_id id = {.counter = ids[i][step], .actor = 1};
+            const struct chunk_place *place = strand_finder_find(&finder, fixture.log, id);
+            ck_assert(place && place->record.is_empty);
+            ck_assert_uint_eq(place->first, ids[step == STEPS - 1 ? 0 : i][0]);
+        }
+        ck_assert_uint_eq(back_seeks, step == 0 ? RANGES : 0);
+        strand_finder_close(&finder);
+    }
+    strand_finder_deinit(&finder);
+    test_end();
+}
+END_TEST
+
 START_TEST(a_count_lists_again_only_after_a_pattern_that_may_match_a_key)
 {
     static const char *const PATTERNS[] = {"/logs/**", "/a/**", "/*", "/[ab]/**"};
@@ -713,6 +777,8 @@ int main(void)
     suite_add(suite, a_hurried_sweep_does_not_wait_for_the_trims_of_many_names);
     suite_add(suite, a_step_that_ends_inside_a_produce_causes_no_seek_back_through_the_range);
     suite_add(suite, only_the_first_read_from_inside_a_swept_range_seeks_back_through_it);
+    suite_add(suite, the_survey_of_many_names_seeks_back_through_each_empty_range_once);
+    suite_add(suite, a_finder_follows_ranges_that_grow_and_join_without_seeking_back);
     suite_add_loop(suite, a_count_lists_again_only_after_a_pattern_that_may_match_a_key, 0, 4);
     suite_add(suite, a_search_passes_over_the_patterns_of_other_folders);
     suite_add(suite, a_notice_for_a_pattern_reads_only_the_stored_gaps_near_the_cursor);
