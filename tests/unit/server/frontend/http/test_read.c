@@ -324,7 +324,7 @@ START_TEST(a_long_search_says_how_far_it_is)
     for (unsigned i = 0; i < 5; i++) {
         produce(60000, 1);
     }
-    char *body = read_whole(NULL, "/events?attr=no=such", "*/*");
+    char *body = read_whole(NULL, "/events?attr=mqtt-no=such", "*/*"); // a key without an index
     ck_assert_uint_eq(count_of(body, "\"id\":"), 0);
     ck_assert_uint_ge(count_of(body, "{\"mark\":\"heartbeat\",\"cursor\":\"c"), 1);
     free(body);
