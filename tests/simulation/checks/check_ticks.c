@@ -34,21 +34,23 @@ void ticks_observe_turn(struct machine *machine)
     machine->ticks = view;
 }
 
+// The highest id may be that of a retired node, which no member will ever hear of. So a member's
+// clock must have reached that id, and not only its tick.
 static bool do_members_agree(const struct world *world)
 {
     uint64_t lowest = UINT64_MAX;
-    uint64_t highest = tick_of(world->ticks.highest.counter);
+    uint64_t highest = 0;
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
         if (machine->ticks.members_count != world->machines_count || machine->is_poisoned) {
             return false;
         }
         if (machine->is_up && machine->ticks.started_life == machine->life) {
-            lowest = MIN(lowest, tick_of(store_clock(machine->store)));
-            highest = MAX(highest, tick_of(store_clock(machine->store)));
+            lowest = MIN(lowest, store_clock(machine->store));
+            highest = MAX(highest, store_clock(machine->store));
         }
     }
-    return lowest == highest;
+    return tick_of(lowest) == tick_of(highest) && highest >= world->ticks.highest.counter;
 }
 
 // Returns NULL if all samples are younger.
