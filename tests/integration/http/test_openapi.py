@@ -160,6 +160,8 @@ def try_parameters(server, method, path, operation, samples):
         query = {name: samples[name] if value is None else value}
         if name == "reply" and name in described:
             query["timeout"] = "1ms"  # nobody answers
+        if name == "ttl":
+            query["ttl"] = "1h"  # an event that expires during a later read would end that read
         if path == "/events" and method != "GET":
             query.setdefault("namespace", "/food/eggs")
         if path == "/retention" and method != "GET":
