@@ -17,7 +17,7 @@ import { compileSearch, drawCells, drawHeadings, matching } from "./row.js";
 import { FIRST_EVENTS, Tail } from "./tail.js";
 import { badge, command, empty, failure, field, loading, patternField } from "./widgets.js";
 
-const PAGE_TIMEOUT_MS = 300000; // no index finds attributes, so the node may read the whole log
+const PAGE_TIMEOUT_MS = 300000; // the node may have to read the whole log
 const LIVE = { before: "", from: "", at: "" };
 const NEEDS_NAMESPACE = "Numbers count within a namespace: enter its name as the pattern first.";
 
