@@ -8,6 +8,7 @@
 
 #include "proto/base/code_probe.h"
 #include "proto/base/hash.h"
+#include "proto/base/limits.h"
 #include "server/cluster/cluster_state.h"
 #include "server/durable/holders.h"
 #include "tests/simulation/checks/check_group_notices.h"
@@ -469,17 +470,38 @@ static void send_settle(struct lease_worker *worker)
     send_request(worker, &request);
 }
 
+static bool is_usable(const struct machine *machine)
+{
+    return !machine->is_given_up && !machine->may_fork;
+}
+
+// A large cluster may keep several coordinators, which wait for each other's leases. So the workers
+// that must finish in time share one node, as the manual advises.
+static unsigned choose_machine(struct lease_worker *worker)
+{
+    const struct world *world = worker->client.world;
+    const unsigned any = (unsigned)random_below(&worker->random, world->machines_count);
+    if (!worker->is_settled || world->machines_count <= LINKS_FULL_MESH) {
+        return any;
+    }
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        if (world->machines[i]->is_up && is_usable(world->machines[i])) {
+            return i;
+        }
+    }
+    return any;
+}
+
 static void on_next(struct happening *happening)
 {
     struct lease_worker *worker = container_of(happening, struct lease_worker, next);
     struct world *world = worker->client.world;
-    unsigned machine = (unsigned)random_below(&worker->random, world->machines_count);
+    unsigned machine = choose_machine(worker);
     if (worker->open) {
         lose_answer(worker);
         return;
     }
-    if (world->machines[machine]->is_given_up || world->machines[machine]->may_fork ||
-        !plain_client_connect(&worker->client, machine)) {
+    if (!is_usable(world->machines[machine]) || !plain_client_connect(&worker->client, machine)) {
         end_request(worker);
         return;
     }
