@@ -345,12 +345,15 @@ static bool is_fellow(const struct replica *replica, const struct link *link, ui
            highest_due(replica, actor) > version_vector_get(&link->held, actor);
 }
 
-// Whether the member is on this side of a slow line, so that trying it costs nothing.
+// Whether the member is on this side of a slow line, so that trying it costs nothing. Without a
+// link to the writer, nobody is seen ahead of the quickest fellow, so its own word must do.
 static bool seems_near(const struct replica *replica, const struct link *link,
                        const struct link *current, uint16_t actor)
 {
+    const bool reaches_writer = link_of_actor(replica, series_origin(replica, actor)) != NULL;
     return is_fellow(replica, link, actor) ||
-           (link->note_flags & ~current->note_flags & NOTE_FETCHES_SLOWLY);
+           ((link->note_flags & NOTE_FETCHES_SLOWLY) &&
+            (!(current->note_flags & NOTE_FETCHES_SLOWLY) || !reaches_writer));
 }
 
 // Returns a link that is ahead, and may be faster. Among equals it is the one that is least ahead,

@@ -179,6 +179,32 @@ START_TEST(a_member_that_catches_up_leaves_a_slow_source_and_does_not_return_at_
 }
 END_TEST
 
+// The last node has no link to the writer. The others say that they fetch a backlog.
+START_TEST(a_member_leaves_a_fellow_for_the_quickest_one)
+{
+    struct network *network = running(4, 3000);
+    struct replica *last = network->nodes[3].replica;
+    network_block(network, 0, 3, true);
+    network_run(network, 15000);
+    network_produce(network, 0, NULL);
+    ck_assert(network_run_until(network, network_is_level, 3000));
+    const int slow = link_find(last, source_of(network, 3, 1))->actor - 1;
+    const int quick = 3 - slow;
+    ck_assert(slow == 1 || slow == 2);
+    network->is_dark[0][slow] = network->is_dark[quick][slow] = true;
+    network_produce(network, 0, NULL);
+    network_run(network, 50);
+    for (int ms = 0; ms < 1000; ms++) {
+        for (uint32_t i = 0; i < last->links_count; i++) {
+            last->links[i].note_flags |= NOTE_FETCHES_SLOWLY;
+        }
+        network_run(network, 1);
+    }
+    ck_assert_uint_eq(network_held(network, 3, 1), network_held(network, quick, 1));
+    network_free(network);
+}
+END_TEST
+
 START_TEST(a_large_message_in_transit_is_not_a_stall)
 {
     struct network *network = running(3, 3000);
@@ -408,6 +434,7 @@ int main(void)
     suite_add(suite, a_source_that_brings_nothing_is_changed);
     suite_add(suite, a_member_that_falls_behind_a_third_one_pulls_from_that_one);
     suite_add(suite, a_member_that_catches_up_leaves_a_slow_source_and_does_not_return_at_once);
+    suite_add(suite, a_member_leaves_a_fellow_for_the_quickest_one);
     suite_add(suite, a_large_message_in_transit_is_not_a_stall);
     suite_add(suite, sources_that_need_long_for_one_frame_get_the_time);
     suite_add(suite, the_actor_is_the_source_again_before_anything_comes);
