@@ -264,6 +264,7 @@ struct link *links_up(struct replica *replica, const struct replica_link_up *up)
         .abilities = hello->abilities,
         .since = replica->now,
         .heard = replica->now,
+        .whole_heard = replica->now,
         .said = replica->now,
         .heartbeat = replica->now,
     };

@@ -268,7 +268,7 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     if (!link || link->is_ended) {
         return; // late, of a connection that was given up
     }
-    link->heard = replica->now;
+    link->heard = link->whole_heard = replica->now;
     switch (message->kind) {
     case PEER_NOTE:
         link->note_heard = replica->now;
@@ -328,24 +328,25 @@ static void on_message(struct replica *replica, link_id id, const struct peer_me
     }
 }
 
-static void on_chunks_heard(struct replica *replica, link_id id)
+static void on_chunks_heard(struct replica *replica, link_id id, bool is_whole)
 {
     struct link *link = link_find(replica, id);
     if (link) {
         link->heard = replica->now;
         link->chunks_heard = replica->now;
+        link->whole_heard = is_whole ? replica->now : link->whole_heard;
     }
 }
 
 static void on_transit(struct replica *replica, link_id id)
 {
-    on_chunks_heard(replica, id);
+    on_chunks_heard(replica, id, false);
     sources_in_transit(replica, id);
 }
 
 static void on_applied(struct replica *replica, const struct replica_applied *applied)
 {
-    on_chunks_heard(replica, applied->link);
+    on_chunks_heard(replica, applied->link, true);
     if (applied->outcome == APPLIED) {
         replica->counts.events_applied += applied->events;
     } else if (applied->outcome == APPLIED_DUPLICATE && applied->actor != replica->series.open) {

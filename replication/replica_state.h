@@ -61,6 +61,7 @@ struct link {
     char server_version[NAME_BYTES_MAX + 1];
     struct instant since;
     struct instant heard;       // when its last message or chunk came
+    struct instant whole_heard; // the same, without messages that are still in transit
     struct instant said;        // when the last message other than a heartbeat was sent
     struct instant heartbeat;   // when the last heartbeat was sent
     struct instant noted;       // when the last whole note was sent

@@ -50,13 +50,14 @@ static struct instant next_tick_at(const struct ticks_state *state)
 
 // --- Contact -----------------------------------------------------------------------------------
 
+// A message in transit does not count, because the member's newer ticks wait behind it.
 static struct instant last_heard(const struct replica *replica, uint16_t actor)
 {
     struct instant heard = {INT64_MIN};
     for (uint32_t i = 0; i < replica->links_count; i++) {
         const struct link *link = &replica->links[i];
         if (link->actor == actor && link->is_noted && !link->is_copy) {
-            heard.ns = MAX(heard.ns, link->heard.ns);
+            heard.ns = MAX(heard.ns, link->whole_heard.ns);
         }
     }
     return heard;

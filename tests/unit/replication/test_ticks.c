@@ -62,6 +62,22 @@ START_TEST(both_sides_tick_once_a_second_until_they_meet)
 }
 END_TEST
 
+// That member may be ticking, and its notes wait behind the message.
+START_TEST(a_large_message_in_transit_is_no_contact)
+{
+    struct network *network = running(2);
+    const link_id link = link_of_actor(network->nodes[0].replica, 2)->id;
+    network->nodes[1].is_frozen = true;
+    for (int step = 0; step < 60; step++) {
+        network_run(network, 100);
+        network_step(network, 0, &(struct replica_event){.kind = REPLICA_TRANSIT, .transit = link});
+    }
+    ck_assert_uint_eq(link_of_actor(network->nodes[0].replica, 2)->id, link);
+    assert_near(tick_at(network, 0), 6);
+    network_free(network);
+}
+END_TEST
+
 START_TEST(a_frozen_member_makes_up_for_its_ticks)
 {
     struct network *network = running(2);
@@ -179,6 +195,7 @@ int main(void)
     Suite *suite = suite_create("ticks");
     suite_add(suite, a_healthy_cluster_and_a_single_node_never_tick);
     suite_add(suite, both_sides_tick_once_a_second_until_they_meet);
+    suite_add(suite, a_large_message_in_transit_is_no_contact);
     suite_add(suite, a_frozen_member_makes_up_for_its_ticks);
     suite_add(suite, a_crashed_member_that_starts_alone_is_at_most_10_s_ahead);
     suite_add(suite, a_member_that_stops_cleanly_and_starts_alone_is_level);
