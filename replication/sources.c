@@ -351,9 +351,8 @@ static bool seems_near(const struct replica *replica, const struct link *link,
                        const struct link *current, uint16_t actor)
 {
     const bool reaches_writer = link_of_actor(replica, series_origin(replica, actor)) != NULL;
-    return is_fellow(replica, link, actor) ||
-           ((link->note_flags & NOTE_FETCHES_SLOWLY) &&
-            (!(current->note_flags & NOTE_FETCHES_SLOWLY) || !reaches_writer));
+    const uint32_t ignored = reaches_writer ? current->note_flags : 0;
+    return is_fellow(replica, link, actor) || (link->note_flags & ~ignored & NOTE_FETCHES_SLOWLY);
 }
 
 // Returns a link that is ahead, and may be faster. Among equals it is the one that is least ahead,
