@@ -111,11 +111,13 @@ static bool is_reachable(const struct replica *replica, uint16_t actor)
     return actor >= SERIES_ACTOR_MIN || indirect_members_has(&indirect, actor);
 }
 
-// Whether the strand, or the request for it, may be waiting behind another member's backlog.
+// Whether the strand, or the request for it, may be waiting behind another member's backlog. The
+// links of an indirect member are unknown, so any writer may be behind it.
 static bool is_on_far_line(const struct strand_gap *gap)
 {
     const struct replica *replica = gap->watch->cluster->replica;
-    return replica_sees_slow_line(replica) && is_reachable(replica, gap->head.actor);
+    return replica_sees_slow_line(replica) &&
+           (is_reachable(replica, gap->head.actor) || replica_indirect_members(replica).count > 0);
 }
 
 static void count_tick(struct strand_gap *gap, const struct situation *situation)

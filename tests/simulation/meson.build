@@ -185,6 +185,15 @@ endforeach
 
 test('large cluster', simulation, args: ['--nodes', '40'], suite: 'simulation', timeout: 300)
 
+# This seed draws members that are three links apart, with a slow line in the middle.
+test(
+  'chain of members',
+  simulation,
+  args: ['--sick', '--condition', 'drawn', '--seed', '7000173'],
+  suite: 'simulation',
+  timeout: 300,
+)
+
 # The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
 # then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.
 foreach part : ['1', '2']
