@@ -109,6 +109,7 @@ extern const struct frontend_ops FRONTEND_NATIVE;
 extern const struct frontend_ops FRONTEND_PEER;
 extern const struct frontend_ops FRONTEND_HTTP;
 extern const struct frontend_ops FRONTEND_RESP;
+extern const struct frontend_ops FRONTEND_MQTT;
 
 // Opens a session for the connection, with the rights that the token and the origin of the
 // connection give it now. An empty token means that the client sent no token. If the token is

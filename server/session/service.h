@@ -17,7 +17,14 @@
 #define TEXT_SUBSCRIPTION_EXISTS                                                                   \
     "the subscription already exists: it keeps the start and options it was created with"
 
-enum protocol { PROTOCOL_NATIVE, PROTOCOL_HTTP, PROTOCOL_PEER, PROTOCOL_RESP, PROTOCOLS_COUNT };
+enum protocol {
+    PROTOCOL_NATIVE,
+    PROTOCOL_HTTP,
+    PROTOCOL_PEER,
+    PROTOCOL_RESP,
+    PROTOCOL_MQTT, // its sessions may use the folders of retained copies and of records
+    PROTOCOLS_COUNT,
+};
 
 struct number_page;
 struct node_env;

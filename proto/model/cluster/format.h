@@ -10,5 +10,6 @@ enum {
     // The highest that this version reads. The first feature that needs FORMAT_NEXT raises it.
     FORMAT_NEWEST = FORMAT_NEXT,
     FORMAT_LOCAL_KEYS = 5,
+    FORMAT_MQTT = 5,
     FORMAT_DOTS = 5, // stored patterns may have a rule other than DOTS_SKIPPED (glob.h)
 };

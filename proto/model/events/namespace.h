@@ -15,6 +15,8 @@ static inline bool namespace_is_system(struct bytes name)
 #define ACCESS_NAMESPACE "/$weir/access"
 #define CALENDAR_NAMESPACE "/$weir/calendar" // of the CANCEL and FIRED records (timer.h)
 #define TIMER_PREFIX "/$weir/timers/"        // of a SET record, whose target follows
+#define RETAINED_PREFIX "/$weir/retained/"   // of a retained copy, whose MQTT topic follows
+#define SESSIONS_PREFIX "/$weir/sessions/"   // of an MQTT session's records, whose id follows
 
 // Whether a name, or the text of a pattern, begins with TIMER_PREFIX.
 static inline bool namespace_is_timer(struct bytes name)

@@ -103,6 +103,7 @@ struct request_produce {
     uint32_t replicas_timeout_ms; // then it is answered anyway; 0: the default (5 s)
     struct last_id last_id;
     bool is_separate; // each event counts as a produce of its own
+    bool is_patient;  // it may wait 200 ms to share a commit; not on the wire
     struct produce_tag tag;
     struct bytes local_key; // empty: none; to be checked
 };

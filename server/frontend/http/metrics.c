@@ -146,7 +146,8 @@ static void put_identity(struct json_writer *to, const struct reply_status *stat
 static const char *const PROTOCOLS[PROTOCOLS_COUNT] = {[PROTOCOL_NATIVE] = "native",
                                                        [PROTOCOL_HTTP] = "http",
                                                        [PROTOCOL_PEER] = "peer",
-                                                       [PROTOCOL_RESP] = "redis"};
+                                                       [PROTOCOL_RESP] = "redis",
+                                                       [PROTOCOL_MQTT] = "mqtt"};
 
 static void put_by_protocol(struct json_writer *to, const char *name, const char *type,
                             const uint64_t values[PROTOCOLS_COUNT], const char *help)
