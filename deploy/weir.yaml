@@ -107,6 +107,10 @@ redis: local
 # every read sees the writes that any node has acknowledged, and fails without a majority. [WEIR_REDIS_READS]
 redis_reads: local
 
+# Who may use MQTT, which the same addresses speak. local: this machine, and others only when clients need
+# a token (weir access on). open: everyone who can connect. off: nobody. [WEIR_MQTT]
+mqtt: local
+
 # --- Other nodes -------------------------------------------------------------------------------
 
 # Addresses or names of other nodes of the cluster, each with or without a port (default: this node's

@@ -24,6 +24,7 @@
 #include "server/config/memory_budget.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/settings.h"
+#include "server/frontend/mqtt/settings.h"
 #include "server/frontend/piece_table.h"
 #include "server/frontend/resp/settings.h"
 #include "server/lifecycle.h"
@@ -72,6 +73,7 @@ struct server {
     struct http_settings http;
     struct resp_settings resp;
     struct resp_shared resp_shared;
+    struct mqtt_settings mqtt;
     struct native_settings native;
     struct net_frontend frontends[3];
     unsigned listeners_count;                     // without the own socket
@@ -181,6 +183,7 @@ static int open_net(struct server *server, struct reason *reason)
     const struct config *config = server->config;
     fill_http(server);
     fill_resp(server);
+    server->mqtt.openness = (enum mqtt_openness)config->mqtt;
     server->frontends[0] = (struct net_frontend){&FRONTEND_HTTP, &server->http};
     server->frontends[1] = (struct net_frontend){&FRONTEND_RESP, &server->resp};
     server->frontends[2] = (struct net_frontend){&FRONTEND_NATIVE, &server->native};
@@ -374,7 +377,7 @@ static const char *find_open_address(const struct server *server, bool is_plain)
 static bool has_open_protocol(const struct server *server)
 {
     return !server->native.is_local_only || server->http.openness == HTTP_OPEN ||
-           server->resp.openness == RESP_OPEN;
+           server->resp.openness == RESP_OPEN || server->mqtt.openness == MQTT_OPEN;
 }
 
 static int open_cluster(struct server *server, struct reason *reason)

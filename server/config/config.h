@@ -48,6 +48,7 @@ enum config_key {
     CONFIG_HTTP_TRACEPARENT,
     CONFIG_REDIS,
     CONFIG_REDIS_READS,
+    CONFIG_MQTT,
     CONFIG_PEERS,
     CONFIG_ADVERTISE,
     CONFIG_CLUSTER_SECRET_FILE,
@@ -129,6 +130,7 @@ struct config {
     uint64_t http_traceparent; // 0 or 1
     uint64_t redis;            // local, open, off, in the order of enum resp_openness
     uint64_t redis_reads;      // 1: linearizable
+    uint64_t mqtt;             // local, open, off, in the order of enum mqtt_openness
     char peers[PEER_ADDRESSES_MAX][CONFIG_ADDRESS_BYTES_MAX + 1];
     unsigned peers_count;
     char advertise[CONFIG_ADDRESS_BYTES_MAX + 1];              // empty: see config_advertise

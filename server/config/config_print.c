@@ -95,9 +95,12 @@ static void format_value(const struct config *config, enum config_key key,
         snprintf(out, size, "%s", config->http_traceparent != 0 ? "true" : "false");
     } else if (key == CONFIG_NATIVE) {
         snprintf(out, size, "%s", config->native != 0 ? "open" : "local");
-    } else if (key == CONFIG_HTTP || key == CONFIG_REDIS) {
+    } else if (key == CONFIG_HTTP || key == CONFIG_REDIS || key == CONFIG_MQTT) {
         static const char *const WORDS[] = {"local", "open", "off"};
-        snprintf(out, size, "%s", WORDS[key == CONFIG_HTTP ? config->http : config->redis]);
+        uint64_t value = key == CONFIG_HTTP    ? config->http
+                         : key == CONFIG_REDIS ? config->redis
+                                               : config->mqtt;
+        snprintf(out, size, "%s", WORDS[value]);
     } else if (key == CONFIG_REDIS_READS) {
         snprintf(out, size, "%s", config->redis_reads != 0 ? "linearizable" : "local");
     } else if (key == CONFIG_CLUSTER_TLS) {

@@ -258,7 +258,7 @@ def an_open_address_raises_an_alarm(folder):
         return [alarm["code"] for alarm in status["alarms"]]
 
     expect_equal(codes(), [], "alarms while other machines are refused")
-    for protocol in ("NATIVE", "HTTP", "REDIS"):
+    for protocol in ("NATIVE", "HTTP", "REDIS", "MQTT"):
         server.stop()
         server = Server(folder, "--listen", "*", prefix=isolated, env={f"WEIR_{protocol}": "open"})
         expect_equal(codes(), ["access_off"], f"alarms while {protocol} is open")

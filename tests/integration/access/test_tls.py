@@ -104,6 +104,14 @@ def everything_that_is_produced_comes_back_the_same(folder):
 
 
 @test
+def a_client_may_offer_the_alpn_name_of_mqtt(folder):
+    server = SecureServer(folder)
+    server.trusted.set_alpn_protocols(["mqtt"])
+    with wire.Connection(server) as connection:
+        connection.expect_alive()
+
+
+@test
 def both_sides_may_end_in_an_orderly_way(folder):
     server = SecureServer(folder)
     with wire.Connection(server) as connection:  # the client, which waits for the server's word

@@ -134,6 +134,7 @@ static const struct sample {
      "http_traceparent: false\n",
      NULL},
     {CONFIG_REDIS, "redis: open", "WEIR_REDIS=off", {NULL}, "redis: open\n", "redis: off\n", NULL},
+    {CONFIG_MQTT, "mqtt: open", "WEIR_MQTT=off", {NULL}, "mqtt: open\n", "mqtt: off\n", NULL},
     {CONFIG_PEERS,
      "peers: [a, '[::1]:5']",
      "WEIR_PEERS=b,c:1",
