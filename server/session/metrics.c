@@ -3,10 +3,23 @@
 
 #include "server/session/metrics.h"
 
+#include <assert.h>
+
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 #include "server/session/status.h"
+
+const char *protocol_name(enum protocol protocol)
+{
+    static const char *const NAMES[PROTOCOLS_COUNT] = {[PROTOCOL_NATIVE] = "native",
+                                                       [PROTOCOL_HTTP] = "http",
+                                                       [PROTOCOL_PEER] = "peer",
+                                                       [PROTOCOL_RESP] = "redis",
+                                                       [PROTOCOL_MQTT] = "mqtt"};
+    assert(protocol < PROTOCOLS_COUNT);
+    return NAMES[protocol];
+}
 
 static void add_loop(struct node_metrics *sums, const struct loop_metrics *loop)
 {
@@ -25,6 +38,10 @@ static void add_loop(struct node_metrics *sums, const struct loop_metrics *loop)
     latency_add(&sums->plain_produces, &loop->plain_produces);
     latency_add(&sums->numbered_produces, &loop->numbered_produces);
     sums->causes_skipped += counter_read(&loop->causes_skipped);
+    sums->mqtt_missed += counter_read(&loop->mqtt_missed);
+    sums->mqtt_skipped += counter_read(&loop->mqtt_skipped);
+    sums->mqtt_wills += counter_read(&loop->mqtt_wills);
+    sums->mqtt_takeovers += counter_read(&loop->mqtt_takeovers);
 }
 
 void metrics_read(struct service *service, struct node_metrics *metrics_out)

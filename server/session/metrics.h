@@ -25,6 +25,10 @@ struct loop_metrics {
     struct latency_recorder plain_produces;
     struct latency_recorder numbered_produces;
     atomic_uint_fast64_t causes_skipped; // gaps that cause_watch.h has given up
+    atomic_uint_fast64_t mqtt_missed;    // resumed sessions whose queued events were removed
+    atomic_uint_fast64_t mqtt_skipped;   // deliveries left out for their age, expiry or size
+    atomic_uint_fast64_t mqtt_wills;
+    atomic_uint_fast64_t mqtt_takeovers;
 };
 
 // The sums of all loops, and the numbers of the log that a status does not have.
@@ -45,6 +49,10 @@ struct node_metrics {
     struct latency_totals plain_produces;
     struct latency_totals numbered_produces;
     uint64_t causes_skipped;
+    uint64_t mqtt_missed;
+    uint64_t mqtt_skipped;
+    uint64_t mqtt_wills;
+    uint64_t mqtt_takeovers;
     struct latency_totals syncs;
     uint64_t commit_ms; // the duration of the running commit so far, or 0
     uint64_t disk_reserve_bytes;
@@ -58,6 +66,9 @@ struct node_metrics {
     uint64_t timers_fired;
     struct reply_status status; // its views are valid until the next status of this loop
 };
+
+// Returns the word for labels and the audit log.
+const char *protocol_name(enum protocol protocol);
 
 // Whether this node is unfit or cut off from most members, so that a lag of 0 means nothing.
 bool session_may_lack_events(const struct session *session);

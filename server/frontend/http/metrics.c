@@ -143,18 +143,13 @@ static void put_identity(struct json_writer *to, const struct reply_status *stat
     put_gauge(to, "weir_uptime_seconds", status->uptime_ms, "Time since this node started.");
 }
 
-static const char *const PROTOCOLS[PROTOCOLS_COUNT] = {[PROTOCOL_NATIVE] = "native",
-                                                       [PROTOCOL_HTTP] = "http",
-                                                       [PROTOCOL_PEER] = "peer",
-                                                       [PROTOCOL_RESP] = "redis",
-                                                       [PROTOCOL_MQTT] = "mqtt"};
-
 static void put_by_protocol(struct json_writer *to, const char *name, const char *type,
                             const uint64_t values[PROTOCOLS_COUNT], const char *help)
 {
     put_family(to, &(struct family){name, type, help});
     for (unsigned i = 0; i < PROTOCOLS_COUNT; i++) {
-        json_write_format(to, "%s{protocol=\"%s\"} %" PRIu64 "\n", name, PROTOCOLS[i], values[i]);
+        json_write_format(to, "%s{protocol=\"%s\"} %" PRIu64 "\n", name, protocol_name(i),
+                          values[i]);
     }
 }
 
@@ -166,7 +161,7 @@ static void put_refusals(struct json_writer *to, const struct refusal_counts *co
     for (unsigned i = 0; i < PROTOCOLS_COUNT; i++) {
         for (unsigned reason = 0; i != PROTOCOL_PEER && reason < REFUSAL_REASONS_COUNT; reason++) {
             json_write_format(to, "%s{protocol=\"%s\",reason=\"%s\"} %" PRIu64 "\n", family.name,
-                              PROTOCOLS[i], refusal_reason_name(reason), counts->of[i][reason]);
+                              protocol_name(i), refusal_reason_name(reason), counts->of[i][reason]);
         }
     }
 }
@@ -249,6 +244,18 @@ static void put_timers(struct json_writer *to, const struct node_metrics *metric
                 "Timers that this node has cancelled as the leader.");
     put_counter(to, "weir_timers_fired_total", metrics->timers_fired,
                 "Timers that this node has fired as the leader.");
+}
+
+static void put_mqtt(struct json_writer *to, const struct node_metrics *metrics)
+{
+    put_counter(to, "weir_mqtt_missed_total", metrics->mqtt_missed,
+                "Times that a resumed MQTT session found that queued events were removed.");
+    put_counter(to, "weir_mqtt_skipped_total", metrics->mqtt_skipped,
+                "Deliveries to MQTT clients that were left out for their age, expiry or size.");
+    put_counter(to, "weir_mqtt_wills_total", metrics->mqtt_wills,
+                "Wills of MQTT clients that this node has published.");
+    put_counter(to, "weir_mqtt_takeovers_total", metrics->mqtt_takeovers,
+                "MQTT connections that were closed for another with the same client id.");
 }
 
 static void put_token_expiries(struct json_writer *to, const struct service *service)
@@ -569,6 +576,7 @@ void http_metrics_begin(struct http *http)
     put_clients(&to, http->config.service);
     put_storage(&to, &metrics);
     put_timers(&to, &metrics);
+    put_mqtt(&to, &metrics);
     put_token_expiries(&to, http->config.service);
     put_process(&to, http->settings, metrics.status.resident_bytes);
     if (to.err == 0) {

@@ -7,6 +7,7 @@
 #include "proto/model/subscriptions/follower.h"
 #include "server/session/access/audit_acts.h"
 #include "server/session/call.h"
+#include "server/session/metrics.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -83,9 +84,7 @@ void audit_record(const struct session *session, struct audit_line *line,
                                                                    : "none",
         .is_derived = session->derived != NULL,
         .address = session->address,
-        .protocol = session->protocol == PROTOCOL_HTTP   ? "http"
-                    : session->protocol == PROTOCOL_RESP ? "redis"
-                                                         : "native",
+        .protocol = protocol_name(session->protocol),
         .limit = session->is_admin               ? NULL
                  : has_token && !session->denied ? &node->audit_of_tokens
                                                  : &node->audit_of_others,

@@ -65,7 +65,7 @@ def events_bytes_and_latency_are_counted_by_protocol_in_all_loops(folder):
         server.events()
         server.events("-n", "/b")
         ask(server, "GET", "/events/b")
-        connections = {"native": 0, "http": 2, "peer": 0}
+        connections = {"native": 0, "http": 2, "peer": 0, "mqtt": 0}
         after = wait_for(
             server, {f'weir_connections{{protocol="{p}"}}': n for p, n in connections.items()}
         )
