@@ -303,6 +303,7 @@ node_sources = files(
   'session/readiness.c',
   'session/reply_guard.c',
   'session/reported_end.c',
+  'session/resident.c',
   'session/service.c',
   'session/session.c',
   'session/session_requests.c',

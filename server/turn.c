@@ -34,6 +34,7 @@
 #include "server/session/produce/produce_queue.h"
 #include "server/session/produce/replica_wait.h"
 #include "server/session/query/query.h"
+#include "server/session/resident.h"
 #include "server/session/service.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
@@ -369,6 +370,7 @@ static void run_turn(struct service *service, struct instant now)
     adopt_retirement(service);
     letters_deliver(service);
     numbered_answer_all(&numbered);
+    service_turn_resident(service);
     if (service->cluster) {
         cluster_turn(service->cluster);
     } else {
@@ -517,6 +519,9 @@ void service_free(struct service *service)
 {
     if (!service) {
         return;
+    }
+    if (service->resident) {
+        service->resident->free(service->resident);
     }
     assert(list_is_empty(&service->sessions) && service->in_flight == 0);
     cluster_free(service);

@@ -44,6 +44,9 @@ struct frontend_ops {
     const char *name; // "native"
     enum protocol protocol;
 
+    // Begins work that needs no connection. Called once, for the first loop. NULL: there is none.
+    int (*start)(struct service *service, const void *settings);
+
     int (*open)(const struct frontend_config *config, struct frontend **frontend_out);
 
     // Takes received bytes. *taken_out may be less than given: a partial message is kept by the

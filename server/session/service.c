@@ -29,6 +29,7 @@ static void service_init(struct service *service, struct node *node, const struc
     list_init(&service->sessions);
     list_init(&service->ready);
     list_init(&service->ready_inside);
+    list_init(&service->ready_resident);
     list_init(&service->patient);
     list_init(&service->congested);
     list_init(&service->peers_ready);

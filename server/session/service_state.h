@@ -15,6 +15,7 @@ struct access;
 struct cluster;
 struct node;
 struct node_counters;
+struct resident;
 struct signatures;
 
 // Runs of the largest produce: each but the last is full of events, or with its successor's first
@@ -51,10 +52,12 @@ struct service {
     struct timers timers;
     struct list_node waiters;
     struct list_node sessions;
-    struct list_node ready;        // sessions, for service_take_ready
-    struct list_node ready_inside; // those inside the node, for groups_turn
-    struct list_node patient;      // sessions, the longest waiting first
-    struct list_node congested;    // sessions whose produce waits for the node
+    struct list_node ready;          // sessions, for service_take_ready
+    struct list_node ready_inside;   // those inside the node, for groups_turn
+    struct list_node ready_resident; // those of the resident
+    struct resident *resident;       // may be NULL
+    struct list_node patient;        // sessions, the longest waiting first
+    struct list_node congested;      // sessions whose produce waits for the node
     struct list_node peers_ready;
     struct cluster *cluster;              // the first loop's, else NULL
     struct cluster_access *access_reader; // likewise, of a node that only reads

@@ -194,8 +194,9 @@ void session_mark_ready(struct session *session)
     if (session->is_closed || !list_is_empty(&session->ready_link)) {
         return;
     }
-    if (session->is_inside) {
-        list_append(&service->ready_inside, &session->ready_link);
+    if (session->is_inside || session->is_resident) {
+        list_append(session->is_resident ? &service->ready_resident : &service->ready_inside,
+                    &session->ready_link);
         service_wake(service);
     } else {
         list_remove(&session->patient_link);

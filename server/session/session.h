@@ -61,6 +61,7 @@ struct session {
     struct service *service;
     void *owner;
     bool is_inside;                // the node's own, with which a group reads; else a front end's
+    bool is_resident;              // see resident.h
     bool ignores_gaps;             // see session_ignore_gaps
     bool skips_backlog;            // see session_skip_backlog
     struct list_node link;         // of the service's sessions

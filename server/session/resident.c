@@ -1,0 +1,48 @@
+#include "server/session/resident.h"
+
+#include <assert.h>
+
+#include "server/session/service_state.h"
+#include "server/session/session.h"
+
+void service_set_resident(struct service *service, struct resident *resident)
+{
+    assert(!service->resident);
+    service->resident = resident;
+}
+
+struct resident *service_resident(const struct service *service)
+{
+    return service->resident;
+}
+
+void session_set_resident(struct session *session, void *owner)
+{
+    assert(session->service->resident);
+    session->is_resident = true;
+    session->owner = owner;
+    session->place = NULL;
+    list_remove(&session->ready_link);
+    session_mark_ready(session);
+}
+
+void *service_take_resident_ready(struct service *service)
+{
+    struct list_node *link = list_first(&service->ready_resident);
+    if (!link) {
+        return NULL;
+    }
+    list_remove(link);
+    return container_of(link, struct session, ready_link)->owner;
+}
+
+void service_turn_resident(struct service *service)
+{
+    if (list_is_empty(&service->ready_resident)) {
+        return;
+    }
+    service->resident->turn(service->resident);
+    if (!list_is_empty(&service->ready_resident)) {
+        service_wake(service);
+    }
+}
