@@ -46,6 +46,7 @@ model_sources = files(
   'model/events/slice.c',
   'model/events/thin_chunk.c',
   'model/events/version_vector.c',
+  'model/mqtt/session_record.c',
   'model/numbered/gaps.c',
   'model/numbered/number_page.c',
   'model/numbered/number_range.c',
