@@ -32,9 +32,11 @@ struct event_message {
     bool is_retained;
     bool has_expiry;
     uint32_t expiry_s;
+    bool is_plain; // no other attribute is a property, so message_append_head need not look
 };
 
-// Returns false if the namespace is not a valid topic, or its topic begins with '$'.
+// Returns false if the namespace is not a valid topic, begins with "/$" but is not a retained copy,
+// or is the position of a link.
 bool message_of_event(const struct event *event, struct event_message *message_out);
 
 // How one client gets a message.
