@@ -83,6 +83,7 @@ static void fill_status(struct asked *asked)
         .has_traffic = status->has_traffic,
         .events_received = status->events_received,
         .events_sent = status->events_sent,
+        .devices = status->devices,
     };
     asked->result.status = &asked->status;
 }
@@ -575,6 +576,7 @@ int weir_result_client(const struct weir_result *result, const struct weir_clien
         .received_bytes = row.received_bytes,
         .sent_bytes = row.sent_bytes,
         .refused = row.refused,
+        .devices = row.devices,
     };
     *usage_out = &asked->client_usage;
     return 0;

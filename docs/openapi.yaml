@@ -2069,7 +2069,7 @@ components:
           type: array
           items:
             type: object
-            required: [token, connections, connections_max, received_bytes, sent_bytes, refused]
+            required: [token, connections, connections_max, received_bytes, sent_bytes, refused, devices]
             properties:
               token: {type: string, examples: [shop, (none)]}
               connections: {type: integer, format: int64}
@@ -2077,6 +2077,7 @@ components:
               received_bytes: {type: integer, format: int64}
               sent_bytes: {type: integer, format: int64}
               refused: {type: integer, format: int64}
+              devices: {type: integer, format: int64, description: The connections of MQTT.}
         omitted: {type: integer, format: int64}
     Follower:
       description: A number is null while it is unknown. Later versions may add kinds and states.
@@ -2201,6 +2202,7 @@ components:
         bytes: *integer
         namespaces: *integer
         connections: *integer
+        devices: {type: integer, format: int64, description: The connections of MQTT.}
         subscriptions: *integer
         memory_bytes: {type: integer, format: int64, description: The memory of the log's caches and buffers.}
         resident_bytes: {type: integer, format: int64, description: The resident memory of the whole process.}

@@ -14,7 +14,8 @@ static const struct syntax clients_syntax = {
     .uses = {{&report_option_set}},
     .description = "Show the connections and bytes of each token at one node, since its start.",
     .notes = "The token with the most connections comes first. Derived tokens count for their "
-             "maker, and (none) stands for the clients without a valid token. While access is on, "
+             "maker, and (none) stands for the clients without a valid token. Devices are the "
+             "connections of MQTT. While access is on, "
              "this needs a token with --monitor or --admin, which also gets into a full node.",
     .examples = {"weir clients", "weir -H node2.example clients -o json"},
 };
@@ -30,9 +31,11 @@ static int print_usage(struct output *output, const struct weir_client_usage *us
         return err;
     }
     int padding = usage->token.length < 16 ? (int)(16 - usage->token.length) : 0;
-    return output_text(
-        output, "%*s  %11" PRIu64 "  %7s  %7" PRIu64 "  %14" PRIu64 "  %14" PRIu64 "\n", padding,
-        "", usage->connections, limit, usage->refused, usage->received_bytes, usage->sent_bytes);
+    return output_text(output,
+                       "%*s  %11" PRIu64 "  %7s  %7" PRIu64 "  %14" PRIu64 "  %14" PRIu64
+                       "  %7" PRIu64 "\n",
+                       padding, "", usage->connections, limit, usage->refused,
+                       usage->received_bytes, usage->sent_bytes, usage->devices);
 }
 
 static int print_table(const struct cli *cli, struct output *output,
@@ -40,8 +43,9 @@ static int print_table(const struct cli *cli, struct output *output,
 {
     const struct weir_client_usage *usage;
     int outcome;
-    int err = output_text(output, "%-16s  %11s  %7s  %7s  %14s  %14s\n", "TOKEN", "CONNECTIONS",
-                          "LIMIT", "REFUSED", "BYTES RECEIVED", "BYTES SENT");
+    int err =
+        output_text(output, "%-16s  %11s  %7s  %7s  %14s  %14s  %7s\n", "TOKEN", "CONNECTIONS",
+                    "LIMIT", "REFUSED", "BYTES RECEIVED", "BYTES SENT", "DEVICES");
     while (err == 0 && (outcome = weir_result_client(result, &usage)) != WEIR_NOTHING) {
         err = outcome != 0 ? outcome : print_usage(output, usage);
     }
@@ -63,7 +67,8 @@ static void write_usage(struct json_writer *to, const struct weir_client_usage *
     }
     json_write_format(to, ",\"received_bytes\":%" PRIu64, usage->received_bytes);
     json_write_format(to, ",\"sent_bytes\":%" PRIu64, usage->sent_bytes);
-    json_write_format(to, ",\"refused\":%" PRIu64 "}", usage->refused);
+    json_write_format(to, ",\"refused\":%" PRIu64, usage->refused);
+    json_write_format(to, ",\"devices\":%" PRIu64 "}", usage->devices);
 }
 
 static int print_json(struct output *output, const struct weir_result *result)

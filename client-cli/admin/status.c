@@ -45,6 +45,8 @@ static int print_json(struct output *output, const struct weir_result *result, c
         .user_events = status->user_events,
         .user_namespaces = status->user_namespaces,
         .resident_bytes = status->resident_bytes,
+        .has_traffic = status->has_traffic,
+        .devices = status->devices,
     };
     struct json_writer to = {.out = &output->buffer};
     status_json_open_node(&to, &reply);
@@ -171,14 +173,19 @@ static int print_human(struct output *output, const struct weir_result *result, 
     if (err != 0 || status->memory_bytes == 0) { // the node tells only administrators more
         return err;
     }
+    char devices[48] = "";
+    if (status->devices > 0) {
+        (void)snprintf(devices, sizeof devices, " (%" PRIu64 " MQTT device%s)", status->devices,
+                       status->devices == 1 ? "" : "s");
+    }
     err = output_text(
         output,
         "Events:        %" PRIu64 " (%s)\n"
-        "Namespaces:    %" PRIu64 "%s\nConnections:   %" PRIu64 "\nSubscriptions: %" PRIu64 "\n"
+        "Namespaces:    %" PRIu64 "%s\nConnections:   %" PRIu64 "%s\nSubscriptions: %" PRIu64 "\n"
         "Memory:        %s\nDisk:          %s used, %s free\nIndex behind:  %" PRIu64 " event%s\n",
         status->events, bytes, status->namespaces,
         status->index_behind > 0 ? " (without the newest events)" : "", status->connections,
-        status->subscriptions, memory, disk_used, disk_free, status->index_behind,
+        devices, status->subscriptions, memory, disk_used, disk_free, status->index_behind,
         status->index_behind == 1 ? "" : "s");
     if (err == 0 && status->has_user_counts) {
         err = print_user_data(output, status);

@@ -105,6 +105,7 @@ struct weir_client_usage {
     uint64_t received_bytes;  // by the node
     uint64_t sent_bytes;
     uint64_t refused; // connections beyond the limit
+    uint64_t devices; // the connections of MQTT, among `connections`
 };
 
 // ACCESS, from CLIENTS: takes the next token, like weir_result_event. The busiest comes first.

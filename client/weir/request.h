@@ -180,6 +180,7 @@ struct weir_node_status {
     bool has_traffic;         // false if the token may not see the next two
     uint64_t events_received; // since the start of the node, from clients and members
     uint64_t events_sent;
+    uint64_t devices; // the connections of MQTT, among `connections`
 };
 
 struct weir_cluster_status {

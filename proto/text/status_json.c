@@ -70,6 +70,9 @@ void status_json_write_numbers(struct json_writer *to, const struct reply_status
         json_write_format(to, ",\"user_events\":%" PRIu64 ",\"user_namespaces\":%" PRIu64,
                           status->user_events, status->user_namespaces);
     }
+    if (status->has_traffic) {
+        json_write_format(to, ",\"devices\":%" PRIu64, status->devices);
+    }
     if (status->resident_bytes > 0) {
         json_write_format(to, ",\"resident_bytes\":%" PRIu64, status->resident_bytes);
     }

@@ -119,6 +119,7 @@ static void unpack_status(struct unpack *unpack, struct reply_status *status)
     status->has_traffic = false;
     status->events_received = 0;
     status->events_sent = 0;
+    status->devices = 0;
 }
 
 static void unpack_status_tail(struct unpack *unpack, struct reply_status *status)
@@ -149,6 +150,10 @@ static void unpack_status_tail(struct unpack *unpack, struct reply_status *statu
             status->events_received = unpack_u64(unpack, "events received");
             status->events_sent = unpack_u64(unpack, "events sent");
             more -= 2;
+        }
+        if (status->has_traffic && more >= 1) {
+            status->devices = unpack_u64(unpack, "devices");
+            more--;
         }
     }
     unpack_skip(unpack, more, "the log's state");

@@ -106,7 +106,7 @@ static unsigned status_tail_count(const struct reply_status *status)
         return 3;
     }
     if (status->has_traffic) {
-        return 10;
+        return status->devices > 0 ? 11 : 10;
     }
     if (status->resident_bytes > 0) {
         return 8;
@@ -138,6 +138,9 @@ static void pack_status_tail(struct pack *pack, const struct reply_status *statu
     if (count >= 10) {
         pack_uint(pack, status->events_received);
         pack_uint(pack, status->events_sent);
+    }
+    if (count >= 11) {
+        pack_uint(pack, status->devices);
     }
 }
 

@@ -27,6 +27,7 @@ static void add_traffic(const struct node *node, struct reply_status *status)
     status->has_traffic = true;
     for (uint32_t i = 0; i < node->services_max; i++) {
         const struct loop_metrics *loop = &node->counters[i].metrics;
+        status->devices += counter_read(&loop->traffic[PROTOCOL_MQTT].connections);
         for (unsigned protocol = 0; protocol < PROTOCOLS_COUNT; protocol++) {
             status->events_received += counter_read(&loop->traffic[protocol].events_received);
             status->events_sent += counter_read(&loop->traffic[protocol].events_sent);

@@ -13,12 +13,13 @@ enum {
     REFUSED_AT = SENT_AT + 8,
     NAME_AT = REFUSED_AT + 8, // its length, then itself
     FIXED_LENGTH = NAME_AT + 1,
+    DEVICES_LENGTH = 8, // after the name; a row may lack it
 };
 
 static int append_row(const struct client_row *row, struct buffer *out)
 {
-    uint8_t at[FIXED_LENGTH + ACCESS_NAME_BYTES_MAX];
-    size_t length = FIXED_LENGTH + row->token.length;
+    uint8_t at[FIXED_LENGTH + ACCESS_NAME_BYTES_MAX + DEVICES_LENGTH];
+    size_t length = FIXED_LENGTH + row->token.length + DEVICES_LENGTH;
     assert(row->token.length > 0 && length <= sizeof at);
     store_be32(at, (uint32_t)(length - CONNECTIONS_AT));
     store_be64(at + CONNECTIONS_AT, row->connections);
@@ -28,6 +29,7 @@ static int append_row(const struct client_row *row, struct buffer *out)
     store_be64(at + REFUSED_AT, row->refused);
     at[NAME_AT] = (uint8_t)row->token.length;
     memcpy(at + FIXED_LENGTH, row->token.data, row->token.length);
+    store_be64(at + length - DEVICES_LENGTH, row->devices);
     return buffer_append(out, bytes_of(at, length));
 }
 
@@ -60,7 +62,8 @@ int client_row_next(struct bytes *rest, struct client_row *row_out)
         return ERR_INVALID;
     }
     uint64_t length = (uint64_t)CONNECTIONS_AT + load_be32(at);
-    if (length > rest->length || length < (uint64_t)FIXED_LENGTH + at[NAME_AT]) {
+    size_t devices_at = (size_t)FIXED_LENGTH + at[NAME_AT];
+    if (length > rest->length || length < devices_at) {
         return ERR_INVALID;
     }
     *row_out = (struct client_row){
@@ -70,6 +73,7 @@ int client_row_next(struct bytes *rest, struct client_row *row_out)
         .received_bytes = load_be64(at + RECEIVED_AT),
         .sent_bytes = load_be64(at + SENT_AT),
         .refused = load_be64(at + REFUSED_AT),
+        .devices = length >= devices_at + DEVICES_LENGTH ? load_be64(at + devices_at) : 0,
     };
     *rest = bytes_of(at + length, rest->length - length);
     return 0;

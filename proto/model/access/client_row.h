@@ -14,6 +14,7 @@ struct client_row {
     uint64_t received_bytes;
     uint64_t sent_bytes;
     uint64_t refused; // connections beyond the limit
+    uint64_t devices; // the connections of MQTT
 };
 
 // ERR_MEMORY.

@@ -202,6 +202,7 @@ struct reply_status {
     bool has_traffic;              // only with `has_user_counts`
     uint64_t events_received;      // since the start, over all protocols
     uint64_t events_sent;
+    uint64_t devices; // the connections of MQTT; only with `has_traffic`
 };
 
 struct reply_cluster {

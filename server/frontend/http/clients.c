@@ -27,7 +27,8 @@ static void write_client(struct json_writer *to, const struct client_row *row)
     }
     json_write_format(to, ",\"received_bytes\":%" PRIu64, row->received_bytes);
     json_write_format(to, ",\"sent_bytes\":%" PRIu64, row->sent_bytes);
-    json_write_format(to, ",\"refused\":%" PRIu64 "}", row->refused);
+    json_write_format(to, ",\"refused\":%" PRIu64, row->refused);
+    json_write_format(to, ",\"devices\":%" PRIu64 "}", row->devices);
 }
 
 void http_clients_take(struct http *http, struct session_item *item)

@@ -322,6 +322,8 @@ static const struct client_family {
      offsetof(struct client_row, sent_bytes)},
     {{"weir_token_connections_refused_total", "counter", "Connections beyond the token's limit."},
      offsetof(struct client_row, refused)},
+    {{"weir_token_devices", "gauge", "Open MQTT connections of the token."},
+     offsetof(struct client_row, devices)},
 };
 
 static void put_client_family(struct json_writer *to, const struct client_family *column,

@@ -216,6 +216,7 @@ bool session_take_place(struct session *session, struct token_place *place, stru
     uint32_t limit = token && !session->is_admin ? token->connections_max : 0;
     if (token_place_move(place, session->service, token, limit)) {
         session->place = place;
+        token_place_set_device(place, session->protocol == PROTOCOL_MQTT);
         return true;
     }
     assert(token);

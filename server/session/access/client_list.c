@@ -53,6 +53,7 @@ static void merge_equal_names(struct client_list *list)
         sum->received_bytes += row->received_bytes;
         sum->sent_bytes += row->sent_bytes;
         sum->refused += row->refused;
+        sum->devices += row->devices;
     }
     list->count = count;
 }

@@ -17,6 +17,7 @@ bool token_place_move(struct token_place *place, const struct service *service,
         return false;
     }
     bool is_idle = place->is_idle;
+    bool is_device = place->is_device;
     token_place_leave(place);
     uint32_t loop = (uint32_t)(service->counters - node->counters);
     place->usage = token_usage_ref(usage);
@@ -24,6 +25,7 @@ bool token_place_move(struct token_place *place, const struct service *service,
     place->admission = admission;
     place->admitted_max = connections_max;
     token_place_set_idle(place, is_idle);
+    token_place_set_device(place, is_device);
     return true;
 }
 
@@ -31,6 +33,7 @@ void token_place_leave(struct token_place *place)
 {
     if (place->usage) {
         token_place_set_idle(place, false);
+        token_place_set_device(place, false);
         token_usage_disconnect(place->usage, place->admission);
         token_usage_unref(place->usage);
     }

@@ -15,6 +15,7 @@ struct token_place {
     enum token_admission admission;
     uint32_t admitted_max; // the token's limit at the admission
     bool is_idle;
+    bool is_device;
 };
 
 // Moves the connection to the token, or to the clients without one (NULL). Returns false, and
@@ -31,6 +32,15 @@ static inline void token_place_set_idle(struct token_place *place, bool is_idle)
         counter_add(&place->traffic->idle, is_idle ? 1 : UINT64_MAX);
     }
     place->is_idle = is_idle;
+}
+
+// A device is a connection of MQTT. It stays one when it moves.
+static inline void token_place_set_device(struct token_place *place, bool is_device)
+{
+    if (place->traffic && place->is_device != is_device) {
+        counter_add(&place->traffic->devices, is_device ? 1 : UINT64_MAX);
+    }
+    place->is_device = is_device;
 }
 
 static inline void token_place_count(const struct token_place *place, size_t received, size_t sent)

@@ -131,9 +131,11 @@ bool token_usage_read(const struct token_usage *usage, uint32_t loops_count, str
     row->refused = atomic_load(&usage->refused);
     row->received_bytes = 0;
     row->sent_bytes = 0;
+    row->devices = 0;
     for (uint32_t i = 0; loops && i < loops_count; i++) {
         row->received_bytes += counter_read(&loops[i].received_bytes);
         row->sent_bytes += counter_read(&loops[i].sent_bytes);
+        row->devices += counter_read(&loops[i].devices);
     }
     return loops || row->connections > 0;
 }

@@ -10,8 +10,9 @@
 struct token_traffic {
     atomic_uint_fast64_t received_bytes;
     atomic_uint_fast64_t sent_bytes;
-    atomic_uint_fast64_t idle; // HTTP connections between requests
-    uint8_t padding[40];       // two loops never write to one cache line
+    atomic_uint_fast64_t idle;    // HTTP connections between requests
+    atomic_uint_fast64_t devices; // connections of MQTT
+    uint8_t padding[32];          // two loops never write to one cache line
 };
 
 struct token_usage;

@@ -24,11 +24,12 @@ function drawTotals(node) {
   const free = node.disk_free_bytes ?? 0;
   const disk = stat("Disk", bytes(used), `${bytes(free)} free`);
   disk.append(h("progress", { max: used + free, value: used, "aria-label": "Disk space used" }));
+  const devices = node.devices ? `, ${counted(node.devices, "device")}` : "";
   return h("div.stats", {},
     stat("Events", count(node.events), `${bytes(node.bytes)} in all`),
     stat("Namespaces", count(node.namespaces), "on this node"),
     stat("Memory", bytes(node.resident_bytes ?? node.memory_bytes),
-      counted(node.connections ?? 0, "connection")),
+      counted(node.connections ?? 0, "connection") + devices),
     disk);
 }
 

@@ -25,6 +25,7 @@
  * @property {number} [bytes]
  * @property {number} [namespaces]
  * @property {number} [connections]
+ * @property {number} [devices]
  * @property {number} [memory_bytes]
  * @property {number} [resident_bytes]
  * @property {number} [disk_used_bytes]

@@ -53,6 +53,7 @@ static void assert_same_status(const struct reply_status *a, const struct reply_
     ck_assert_int_eq(a->has_traffic, b->has_traffic);
     ck_assert_uint_eq(a->events_received, b->events_received);
     ck_assert_uint_eq(a->events_sent, b->events_sent);
+    ck_assert_uint_eq(a->devices, b->devices);
     ck_assert_uint_eq(a->format, b->format);
     assert_same_bytes(a->alarms, b->alarms);
 }

@@ -59,6 +59,7 @@ static struct reply_status reply_status(struct sample *sample)
         status.has_traffic = toss(sample);
         status.events_received = status.has_traffic ? number(sample, 64) : 0;
         status.events_sent = status.has_traffic ? number(sample, 64) : 0;
+        status.devices = status.has_traffic && toss(sample) ? number(sample, 64) : 0;
     }
     return status;
 }
