@@ -13,7 +13,7 @@ enum {
     FLAG_CLEAN_START = 1,
     PREFIX_LENGTH = sizeof SESSIONS_PREFIX - 1,
     ACTOR_DIGITS_MAX = 5,
-    HEAD_LENGTH = 3 + 2 * EVENT_ID_KEY_LENGTH + 3 * 8 + 4 * 4 + 2 * HMAC_LENGTH,
+    HEAD_LENGTH = 3 + 2 * EVENT_ID_KEY_LENGTH + 4 * 8 + 4 * 4 + 2 * HMAC_LENGTH,
     PARTS_COUNT = 8,
     FILTER_HEAD_LENGTH = 1 + 4 + EVENT_ID_KEY_LENGTH,
     PART_HEAD_LENGTH = 4,
@@ -169,6 +169,7 @@ static uint8_t *put_head(uint8_t *at, const struct session_record *record)
     *at++ = record->is_clean_start || record->state == RECORD_DELETED ? FLAG_CLEAN_START : 0;
     at = put_id(put_id(at, record->connection), record->clean_start);
     at = put_number(at, record->nonce, 8);
+    at = put_number(at, record->connected_ms, 8);
     at = put_number(at, record->ended_ms, 8);
     at = put_number(at, record->keep_until_ms, 8);
     at = put_number(at, record->expiry_s, 4);
@@ -242,6 +243,8 @@ static bool take_head(struct record_reader *reader, struct event_id id,
     record->connection = event_id_is_none(connection) ? id : connection;
     record->clean_start = flags & FLAG_CLEAN_START ? record->connection : clean_start;
     record->nonce = take_number(reader, 8);
+    uint64_t connected_ms = take_number(reader, 8);
+    record->connected_ms = connected_ms != 0 ? connected_ms : record->timestamp_ms;
     record->ended_ms = take_number(reader, 8);
     record->keep_until_ms = take_number(reader, 8);
     record->expiry_s = (uint32_t)take_number(reader, 4);

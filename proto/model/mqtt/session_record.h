@@ -57,6 +57,7 @@ struct session_record {
     struct event_id clean_start;
     bool is_clean_start; // for encoding: `clean_start` is `connection`
     uint32_t expiry_s;
+    uint64_t connected_ms;  // when the connection began; 0 is decoded as the record's timestamp
     uint64_t ended_ms;      // unless it is connected
     uint64_t keep_until_ms; // no earlier record of the session lives longer
     struct bytes will;      // events; empty: none is due
