@@ -91,7 +91,8 @@ void retention_take_pace(struct retention *retention, uint16_t actor, uint64_t p
 
 void retention_raise_alarms(const struct retention *retention, struct alarm_set *set);
 
-// Takes over a call with REMOVE, ERASE or RETENTION, and answers it, now or later.
+// Takes over a call with REMOVE, ERASE or RETENTION, or about MQTT sessions, and answers it, now or
+// later.
 void retention_take_request(struct retention *retention, struct call *call);
 
 // The same for PARKED. `definition` is NULL if there is no such subscription. `replayed` has the

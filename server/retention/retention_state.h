@@ -188,6 +188,8 @@ struct retention {
     uint32_t erases_count;
     struct list_node unparks; // requests under way (unpark.c)
     uint32_t unparks_count;
+    struct list_node session_walks; // requests under way (mqtt_sessions.c)
+    uint32_t session_walks_count;
     struct parked_copies parked;
     struct lost_removals lost;
     struct superseded superseded;
@@ -392,6 +394,11 @@ void removes_turn(struct retention *retention);
 
 void erases_take_request(struct retention *retention, struct call *call);
 void erases_turn(struct retention *retention);
+
+// --- mqtt_sessions.c -----------------------------------------------------------------------------
+
+void mqtt_sessions_take_request(struct retention *retention, struct call *call);
+void mqtt_sessions_turn(struct retention *retention);
 
 // --- parked_copies.c -----------------------------------------------------------------------------
 

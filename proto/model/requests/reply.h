@@ -247,7 +247,7 @@ struct reply_access {
     bool has_unreached; // some members lack the change so far; not on the wire
     struct bytes rows;  // LIST: back to back, each with its length before it (4 bytes, big-endian):
                         // an event that grants the token (access_event.h), without the hash
-                        // CLIENTS: see client_row.h
+                        // CLIENTS: see client_row.h; SESSIONS: session_row.h
 };
 
 // The events that a removal or a policy takes, counted before it takes them.

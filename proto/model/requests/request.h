@@ -432,8 +432,10 @@ enum access_request_kind {
     ACCESS_REMOVE = 3, // name
     ACCESS_ON = 4,     // from now on a token is needed
     ACCESS_OFF = 5,
-    ACCESS_SOCKET = 6,  // where this node's Unix socket is; needs no rights, but the same machine
-    ACCESS_CLIENTS = 7, // this node's connections and bytes by token; needs the right to monitor
+    ACCESS_SOCKET = 6,   // where this node's Unix socket is; needs no rights, but the same machine
+    ACCESS_CLIENTS = 7,  // this node's connections and bytes by token; needs the right to monitor
+    ACCESS_SESSIONS = 8, // a page of MQTT sessions; name: the last page's text; the same right
+    ACCESS_DELETE_SESSION = 9, // name: the client id
 };
 
 #define ACCESS_SAME_EXPIRY UINT64_MAX
@@ -550,6 +552,12 @@ struct request {
         struct request_timers timers;
     };
 };
+
+static inline bool request_is_about_mqtt(const struct request *request)
+{
+    return request->kind == REQUEST_ACCESS && (request->access.which == ACCESS_SESSIONS ||
+                                               request->access.which == ACCESS_DELETE_SESSION);
+}
 
 static inline bool request_is_about_follower(const struct request *request)
 {

@@ -23,9 +23,12 @@ static const char *access_act(enum access_request_kind which)
         return "access-on";
     case ACCESS_OFF:
         return "access-off";
+    case ACCESS_DELETE_SESSION:
+        return "mqtt-session-delete";
     case ACCESS_LIST:
     case ACCESS_SOCKET:
     case ACCESS_CLIENTS:
+    case ACCESS_SESSIONS:
         break;
     }
     return NULL;
@@ -211,6 +214,10 @@ static void add_grant(struct audit_line *line, struct access_grant grant)
 static void describe_access(const struct request_access *access, struct audit_line *line)
 {
     if (access->which == ACCESS_ON || access->which == ACCESS_OFF) {
+        return;
+    }
+    if (access->which == ACCESS_DELETE_SESSION) {
+        audit_line_add(line, "client_id", access->name);
         return;
     }
     audit_line_add(line, "name", access->name);
