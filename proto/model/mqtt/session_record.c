@@ -88,12 +88,12 @@ static uint8_t *put_part(uint8_t *at, struct bytes part)
 }
 
 // After a failure, all fields are 0 or empty.
-struct record_reader {
+struct part_reader {
     struct bytes rest;
     bool has_failed;
 };
 
-static struct bytes take_bytes(struct record_reader *reader, size_t length)
+static struct bytes take_bytes(struct part_reader *reader, size_t length)
 {
     struct bytes rest = reader->rest;
     reader->has_failed |= length > rest.length;
@@ -104,7 +104,7 @@ static struct bytes take_bytes(struct record_reader *reader, size_t length)
     return bytes_of(rest.data, length);
 }
 
-static uint64_t take_number(struct record_reader *reader, size_t length)
+static uint64_t take_number(struct part_reader *reader, size_t length)
 {
     struct bytes bytes = take_bytes(reader, length);
     uint64_t number = 0;
@@ -115,7 +115,7 @@ static uint64_t take_number(struct record_reader *reader, size_t length)
 }
 
 // Takes an event's id, or none.
-static struct event_id take_id(struct record_reader *reader)
+static struct event_id take_id(struct part_reader *reader)
 {
     struct event_id id = {.counter = take_number(reader, 8)};
     id.actor = (uint16_t)take_number(reader, 2);
@@ -123,7 +123,7 @@ static struct event_id take_id(struct record_reader *reader)
     return id;
 }
 
-static struct bytes take_part(struct record_reader *reader)
+static struct bytes take_part(struct part_reader *reader)
 {
     return take_bytes(reader, take_number(reader, PART_HEAD_LENGTH));
 }
@@ -143,7 +143,7 @@ int record_filter_append(struct buffer *out, const struct record_filter *filter)
     return 0;
 }
 
-static struct record_filter take_filter(struct record_reader *reader)
+static struct record_filter take_filter(struct part_reader *reader)
 {
     struct record_filter filter = {.options = (uint8_t)take_number(reader, 1)};
     filter.subscription_id = (uint32_t)take_number(reader, 4);
@@ -155,7 +155,7 @@ static struct record_filter take_filter(struct record_reader *reader)
 
 struct record_filter record_filter_next(struct bytes *rest)
 {
-    struct record_reader reader = {.rest = *rest};
+    struct part_reader reader = {.rest = *rest};
     struct record_filter filter = take_filter(&reader);
     assert(!reader.has_failed);
     *rest = reader.rest;
@@ -227,8 +227,7 @@ int session_record_append(struct buffer *out, const struct session_record *recor
     return 0;
 }
 
-static bool take_head(struct record_reader *reader, struct event_id id,
-                      struct session_record *record)
+static bool take_head(struct part_reader *reader, struct event_id id, struct session_record *record)
 {
     uint64_t version = take_number(reader, 1);
     uint64_t state = take_number(reader, 1);
@@ -263,7 +262,7 @@ static bool is_vector(struct bytes encoded)
 
 static bool are_filters(struct bytes filters, uint32_t count)
 {
-    struct record_reader reader = {.rest = filters};
+    struct part_reader reader = {.rest = filters};
     for (uint32_t i = 0; i < count; i++) {
         struct record_filter filter = take_filter(&reader);
         if (reader.has_failed || filter.text.length == 0 || !utf8_is_valid(filter.text) ||
@@ -299,7 +298,7 @@ int session_record_decode(const struct event *event, struct event_id id, uint64_
 {
     struct session_key key;
     struct session_record record = {.id = id, .timestamp_ms = timestamp_ms};
-    struct record_reader reader = {.rest = event->data};
+    struct part_reader reader = {.rest = event->data};
     if (!session_key_of_name(event->name, &key) || !take_head(&reader, id, &record)) {
         return ERR_INVALID;
     }
