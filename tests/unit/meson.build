@@ -49,6 +49,7 @@ unit_tests += {
       'events/slice',
       'events/thin_chunk',
       'events/version_vector',
+      'mqtt/session_record',
       'numbered/numbered',
       'numbered/timer',
       'numbered/trimmed',
@@ -182,6 +183,14 @@ unit_tests += {
     'dependencies': [frontend, node, storage, replication, wire, text, model, base],
     'names': ['replay'],
     'sources': files('server/cluster_fixture.c'),
+  },
+}
+
+unit_tests += {
+  'server/frontend/mqtt/codec': {
+    'folder': 'server/frontend/mqtt',
+    'dependencies': [frontend, model, base],
+    'names': ['message', 'packet'],
   },
 }
 
