@@ -403,10 +403,17 @@ static void hand_over_read(struct service *service)
     }
 }
 
+static bool defer_appends(struct service *service)
+{
+    return !service->is_shutting_down && store_port_defer(service->port, service->now);
+}
+
 static void hand_over(struct service *service)
 {
     hand_over_read(service);
-    store_port_flush(service->port);
+    if (!defer_appends(service)) {
+        store_port_flush(service->port);
+    }
 }
 
 void service_turn(struct service *service, struct instant now)
@@ -431,7 +438,8 @@ static bool has_many_ready(const struct service *service)
 struct claim service_turn_or_claim(struct service *service, struct instant now, bool may_read)
 {
     run_turn(service, now);
-    if (!has_many_ready(service) && store_port_claim_commit(service->port)) {
+    bool is_deferred = defer_appends(service);
+    if (!is_deferred && !has_many_ready(service) && store_port_claim_commit(service->port)) {
         hand_over_read(service);
         return (struct claim){.service = service};
     }
@@ -440,7 +448,10 @@ struct claim service_turn_or_claim(struct service *service, struct instant now, 
         claim = (struct claim){.service = service, .read = service->held_read};
         service->held_read = NULL;
     }
-    hand_over(service);
+    hand_over_read(service);
+    if (!is_deferred) {
+        store_port_flush(service->port);
+    }
     return claim;
 }
 
@@ -455,7 +466,7 @@ void claim_run(const struct claim *claim)
 
 struct instant service_deadline(const struct service *service)
 {
-    return timers_next(&service->timers);
+    return instant_earlier(timers_next(&service->timers), store_port_deadline(service->port));
 }
 
 void service_tick(struct service *service, struct instant now)

@@ -48,6 +48,7 @@ int store_port_open(struct store *store, store_wake *wake, void *context,
     port->wake = wake;
     port->context = context;
     append_list_init(&port->submitted);
+    port->deferred_until = INSTANT_NEVER;
     append_list_init(&port->taken);
     append_list_init(&port->appends_done);
     read_list_init(&port->reads_taken);

@@ -44,6 +44,11 @@ int store_refusal(struct store *store, struct reason *reason)
     return refusal;
 }
 
+uint64_t store_free_bytes(struct store *store)
+{
+    return disk_free_bytes(store->log);
+}
+
 uint64_t store_space_changes(const struct store *store)
 {
     return atomic_load(&store->space_changes);

@@ -263,6 +263,7 @@ struct append {
     const struct version_vector *shown; // SHOW: events that include their other causes
     struct append_tag tag;              // FIND_TAG, SHUT_OUT; optional: PRODUCE, SYSTEM, FOUND
     uint64_t uptime_ms;                 // of this run, at the submission
+    bool is_patient;                    // it may wait for another commit, see store_port_defer
     bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events may have a time to live
     uint32_t owner; // the submitter's: whose it is
     // results
@@ -286,8 +287,16 @@ enum { STORE_REPEATED = 9, STORE_OBSOLETE = 10, STORE_FORGOTTEN = 11 }; // see s
 // Queues it; it is handed to the commit with the next store_port_flush at the latest.
 void store_append(struct store_port *port, struct append *append);
 
-// Hands over everything queued since the last flush: one lock, one wake-up. Once per loop turn.
+// Hands over everything queued or deferred: one lock, one wake-up. Once per loop turn.
 void store_port_flush(struct store_port *port);
+
+// Before a flush or a claim: lets the queued appends wait, if all of them are patient. They then
+// join the next commit of any port. They start their own commit when 4 KiB are waiting, or from a
+// budget of 100 commits that refills at five a second. Returns true if they wait: the owner then
+// neither flushes nor claims, and calls this again at store_port_deadline, which is at most 200 ms
+// away.
+bool store_port_defer(struct store_port *port, struct instant now);
+struct instant store_port_deadline(const struct store_port *port); // or INSTANT_NEVER
 
 // Instead of a flush, for an owner that can afford to wait for the disk. True: there was one small
 // append, and the caller has the turn to commit it: it must call store_run_commit soon. False:
@@ -611,6 +620,8 @@ struct store_usage store_measure_usage(struct store *store);
 // ERR_NOT_FOUND (the data directory was removed), ERR_DENIED (it is only read). The reason may be
 // NULL. Any thread.
 int store_refusal(struct store *store, struct reason *reason);
+
+uint64_t store_free_bytes(struct store *store); // on the log's disk; any thread
 
 // Counts how often store_refusal has found that the disk became full, or had room again. So it is
 // odd while the disk is full. Any thread.

@@ -83,6 +83,7 @@ void event_writer_submit(struct event_writer *writer, struct service *service)
         .runs = (const void *)writer->runs.data,
         .runs_count = (uint32_t)(writer->runs.length / sizeof(struct append_run)),
         .events = writer->count,
+        .is_patient = writer->is_patient,
     };
     service_append(service, &writer->append, APPEND_OF_RETENTION);
 }

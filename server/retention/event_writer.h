@@ -13,6 +13,7 @@ struct event_writer {
     void (*done)(struct event_writer *writer, int err);
     struct event_id first; // of the last append that succeeded
     struct event_id last;
+    bool is_patient; // its events may wait 200 ms to share a commit
     bool is_writing;
     bool has_ended_chunk;
     uint32_t count;

@@ -397,8 +397,8 @@ static void timer_expired(struct timer *timer)
 
 void keeper_init(struct retention *retention)
 {
-    retention->keeper =
-        (struct keeper){.writer.done = removals_written, .timer.expired = timer_expired};
+    retention->keeper = (struct keeper){.writer = {.done = removals_written, .is_patient = true},
+                                        .timer.expired = timer_expired};
 }
 
 void keeper_deinit(struct retention *retention)

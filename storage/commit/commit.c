@@ -505,6 +505,7 @@ int commit_init(struct store *store)
     pthread_mutex_init(&store->commit->queue.lock, NULL);
     store_condition_init(&store->commit->queue.changed);
     append_list_init(&store->commit->queue.appends);
+    append_list_init(&store->commit->queue.deferred);
     append_list_init(&store->commit->appends);
     list_init(&store->commit->removals);
     store->commit->batch = disk_batch_new(store->log);

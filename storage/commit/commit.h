@@ -75,11 +75,18 @@ struct commit {
         pthread_mutex_t lock;
         pthread_cond_t changed;
         struct append_list appends;
-        bool is_turn_taken;  // a thread runs a commit, or is about to
-        bool may_be_claimed; // the next turn, by the owner of a port
+        struct append_list deferred; // patient ones; empty unless `appends` is
+        uint64_t deferred_bytes;
+        struct instant refilled_at; // the budget of patient commits is full from then on
+        bool is_turn_taken;         // a thread runs a commit, or is about to
+        bool may_be_claimed;        // the next turn, by the owner of a port
         bool interrupted;
     } queue;
 };
+
+// Moves the deferred appends, and then those that the port has queued, to the next commit. The
+// caller holds queue.lock.
+void commit_take_port_locked(struct store_port *port);
 
 // A commit being built.
 struct builder {

@@ -41,9 +41,7 @@ bool store_port_claim_commit(struct store_port *port)
                       store->commit->queue.appends.first == NULL;
     if (is_claimed) {
         store->commit->queue.is_turn_taken = true;
-        atomic_fetch_add(&store->appended_bytes, port->submitted_bytes);
-        port->submitted_bytes = 0;
-        append_list_move(&store->commit->queue.appends, &port->submitted);
+        commit_take_port_locked(port);
     }
     pthread_mutex_unlock(&store->commit->queue.lock);
     return is_claimed;

@@ -97,6 +97,7 @@ static struct produce *produce_new(struct session *session, const struct request
                 .events = count_events(service->runs, runs_count),
                 .is_pipeline_refused =
                     session->is_unpipelined ? NULL : &session->is_pipeline_refused,
+                .is_patient = request->produce.is_patient,
                 .has_ttl = draft->has_ttl,
                 .owner = APPEND_OF_PRODUCE,
             },
