@@ -268,6 +268,7 @@ node_sources = files(
   'session/former_clusters.c',
   'session/letter.c',
   'session/mailbox.c',
+  'session/member_clocks.c',
   'session/metrics.c',
   'session/node.c',
   'session/own_write.c',

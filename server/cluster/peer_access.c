@@ -51,7 +51,8 @@ void peer_tell_access(struct peer *peer)
 
 int peer_take_heartbeat(struct peer *peer, const struct peer_message *message)
 {
-    retention_take_clock(peer->cluster->retention, peer->id, message->heartbeat.wall_ms);
+    uint16_t actor = peer_is_member_link(peer) ? peer->hello->message.hello.actor : 0;
+    retention_take_clock(peer->cluster->retention, peer->id, actor, message->heartbeat.wall_ms);
     if (peer_take_health(peer, &message->heartbeat) != 0) {
         return ERR_MEMORY;
     }

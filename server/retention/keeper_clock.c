@@ -136,7 +136,8 @@ static uint64_t earlier_reading_now(const struct retention *retention, struct cl
     return now_ms - (is_line_busy ? 0 : (now_ms - earlier.wall_ms) / FADING_DIVISOR);
 }
 
-void retention_take_clock(struct retention *retention, uint64_t link, uint64_t wall_ms)
+void retention_take_clock(struct retention *retention, uint64_t link, uint16_t actor,
+                          uint64_t wall_ms)
 {
     struct link_clock *clocks = retention->clock.links;
     struct link_clock *slot = clocks;
@@ -153,6 +154,11 @@ void retention_take_clock(struct retention *retention, uint64_t link, uint64_t w
         reading.wall_ms = MAX(wall_ms, earlier_reading_now(retention, slot->reading));
     }
     *slot = (struct link_clock){link, reading, wall_ms};
+    // A reading that is still too low makes the member's events look younger, never older.
+    if (actor != 0 && actor < SERIES_ACTOR_MIN) {
+        member_clocks_note(&retention->service->node->clocks, actor, reading.wall_ms,
+                           own_reading(retention->service).wall_ms);
+    }
     (void)read_linked_clocks(retention); // the link may end before the next look
 }
 

@@ -63,7 +63,9 @@ void retention_take_loss(struct retention *retention, uint16_t actor, uint64_t f
 void retention_start_clock(struct retention *retention);
 
 // Takes the clock, in ms since 1970, that a HEARTBEAT has brought over a link. 0 is ignored.
-void retention_take_clock(struct retention *retention, uint64_t link, uint64_t wall_ms);
+// `actor` is the member at its other end, or 0.
+void retention_take_clock(struct retention *retention, uint64_t link, uint16_t actor,
+                          uint64_t wall_ms);
 
 // The time in ms since 1970: this node's clock, unless a majority of this node and its linked
 // members is more than a minute away from it. Then it is the nearest time of that majority.

@@ -15,6 +15,7 @@
 #include "server/session/access/token_log.h"
 #include "server/session/cluster_view.h"
 #include "server/session/former_clusters.h"
+#include "server/session/member_clocks.h"
 #include "server/session/metrics.h"
 #include "server/session/produce/local_key.h"
 #include "server/session/produce/missing_causes.h"
@@ -73,6 +74,7 @@ struct node {
     struct instant started;
     uint64_t (*resident_bytes)(void); // as in node_config
     struct cluster_view view;
+    struct member_clocks clocks;
     atomic_bool is_draining; // told to stop: not ready any more, but still serving
     pthread_mutex_t why_lock;
     struct reason why_not;            // under why_lock
