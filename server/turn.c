@@ -550,6 +550,7 @@ void service_free(struct service *service)
     version_vector_deinit(&service->parents);
     buffer_deinit(&service->cursor);
     access_unref(service->access);
+    filter_unref(service->kept);
     free(service->signatures);
     buffer_deinit(&service->alarms);
     buffer_deinit(&service->missing_removals);

@@ -30,7 +30,7 @@ static atomic_uint_fast64_t *timer_mark_of(struct hole_marks *marks, struct byte
 
 static bool may_leave_holes(const struct removal *removal)
 {
-    return removal->trimmed.length == 0 &&
+    return removal->trimmed.length == 0 && !removal->is_transient &&
            (removal->due_ms != 0 || removal->position.ranges_count > 0) &&
            position_has_series(&removal->position);
 }

@@ -577,7 +577,11 @@ static uint32_t unpack_heartbeat(struct unpack *unpack, uint32_t there,
         return 3;
     }
     heartbeat->pace = unpack_uint(unpack, UINT64_MAX, "pace");
-    return 4;
+    if (there == 4) {
+        return 4;
+    }
+    heartbeat->is_low_on_space = unpack_bool(unpack, "low on space");
+    return 5;
 }
 
 int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_message *out,

@@ -223,7 +223,7 @@ static void pack_policies(struct pack *pack, const struct peer_policies *policie
 static uint32_t heartbeat_elements(const struct peer_heartbeat *heartbeat)
 {
     if (heartbeat->has_alarms) {
-        return heartbeat->pace != 0 ? 4 : 3;
+        return heartbeat->is_low_on_space ? 5 : heartbeat->pace != 0 ? 4 : 3;
     }
     return !uuid_is_zero(&heartbeat->access_on) ? 2 : heartbeat->wall_ms != 0;
 }
@@ -244,6 +244,9 @@ static void pack_heartbeat(struct pack *pack, const struct peer_heartbeat *heart
     }
     if (elements > 3) {
         pack_uint(pack, heartbeat->pace);
+    }
+    if (elements > 4) {
+        pack_bool(pack, heartbeat->is_low_on_space);
     }
 }
 

@@ -444,7 +444,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
     }
     groups_set_start_judge(cluster->groups, cluster_judge_start, cluster);
     cluster_access_warn_of_seed(&cluster->access);
-    retention_start_clock(cluster->retention);
+    retention_start(cluster->retention);
     cluster_check_series(cluster);
     service->now = service_now(service); // reading the log does not count towards start_wait
     struct replica_event event = {.kind = REPLICA_START};

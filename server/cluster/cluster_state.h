@@ -295,6 +295,7 @@ struct cluster {
     struct buffer alarms; // scratch
     struct {
         struct buffer alarms; // all of this node, as they are told to the members
+        bool is_low_on_space; // it is told with them
         uint64_t version;     // rises when they change; 0: they were not collected yet
     } health;
 };

@@ -1,6 +1,7 @@
 // Members tell each other their alarms in heartbeats: once on a new link, and after each change.
 // The alarms of a member are kept with its link, so they end with the link and never go stale.
-// While a node needs producers to be slowed, it repeats that heartbeat with its pace.
+// While a node needs producers to be slowed, it repeats that heartbeat with its pace. It also
+// tells whether its sender is low on space.
 
 #include "proto/model/cluster/cluster_row.h"
 #include "server/cluster/cluster_state.h"
@@ -46,7 +47,8 @@ void peer_tell_alarms(struct peer *peer)
         .kind = PEER_HEARTBEAT,
         .heartbeat = {.has_alarms = true,
                       .alarms = buffer_bytes(&cluster->health.alarms),
-                      .pace = pace},
+                      .pace = pace,
+                      .is_low_on_space = cluster->health.is_low_on_space},
     };
     peer->pace_told = pace;
     peer->pace_due = instant_add(cluster->service->now, duration_ms(PACE_REPEAT_MS));
@@ -56,11 +58,17 @@ void peer_tell_alarms(struct peer *peer)
 
 void cluster_share_alarms(struct cluster *cluster)
 {
+    bool is_low = retention_is_low_on_space(cluster->retention);
     collect_alarms(cluster);
+    cluster->health.version += is_low != cluster->health.is_low_on_space;
+    cluster->health.is_low_on_space = is_low;
     LIST_FOR_EACH(&cluster->peers, link)
     {
-        peer_tell_alarms(container_of(link, struct peer, link));
+        struct peer *peer = container_of(link, struct peer, link);
+        peer_tell_alarms(peer);
+        is_low |= peer->state == PEER_LINKED && peer->is_low_on_space && peer_is_member_link(peer);
     }
+    atomic_store(&cluster->node->transient.is_space_low, is_low);
 }
 
 int peer_take_health(struct peer *peer, const struct peer_heartbeat *heartbeat)
@@ -76,6 +84,7 @@ int peer_take_health(struct peer *peer, const struct peer_heartbeat *heartbeat)
         retention_take_pace(peer->cluster->retention, peer->hello->message.hello.actor,
                             heartbeat->pace);
     }
+    peer->is_low_on_space = heartbeat->is_low_on_space;
     buffer_clear(&peer->alarms);
     if (buffer_append(&peer->alarms, heartbeat->alarms) != 0) {
         peer_end(peer, 0, "out of memory");

@@ -172,6 +172,7 @@ struct peer {
     uint64_t alarms_version_told; // see cluster.health; 0: none were told
     uint64_t pace_told;
     struct instant pace_due; // it is told again then, unless it was and is 0
+    bool is_low_on_space;    // the other side, as it has told with its alarms
     bool has_told_alarms;    // the other side has, over this link
     struct buffer alarms;    // of the other side
     uint64_t wall_ms;        // its clock at `wall_at`; 0: it has not told it

@@ -136,6 +136,7 @@ static struct gone_check *check_new(struct hosting *hosting, const struct positi
     check->read.view.told_serial = serial;
     // A removed lease must end, also if its removal needs no notice.
     check->read.view.generation = is_for_leases ? (struct event_id){0} : hosting->generation;
+    check->read.view.skips_transient = !is_for_leases;
     // The reader has dealt with the holes that it passed, but a repair may have added others since.
     check->read.view.holes_serial = serial;
     check->read.view.holes_before = HOLES_REPORTED;

@@ -4,6 +4,8 @@
 //
 // The list keeps a chunk until it is swept. While the sweep is far behind, a pass therefore resumes
 // where the previous one ended, and only an occasional pass reads the whole list.
+//
+// A trickle of transient events is removed only every ten seconds, which spares the disk.
 
 #include <stdlib.h>
 
@@ -17,6 +19,8 @@ enum {
     SUMMARY_BYTES = 512 * KIB,
     WHOLE_PASS_INTERVAL_MS = 10000,
     UNSWEPT_CHUNKS_MIN = IS_CHECKED ? 1 : 256, // met by a whole pass, before passes resume
+    TRANSIENT_INTERVAL_MS = 10000,
+    TRICKLE_EVENTS_MAX = 1000, // more would be costly to read again in each pass
 };
 
 struct expiry_pass {
@@ -65,6 +69,9 @@ static enum duty_outcome complete_pass(struct retention *retention)
     const struct expired *expired = &retention->expiry.pass->expired;
     bool is_behind = expired->from_ms != 0 || expired->unswept_count >= UNSWEPT_CHUNKS_MIN;
     uint64_t resume_ms = is_behind ? expired->resume_ms : 0;
+    counter_add(&retention->service->counters->metrics.mqtt_expired, expired->transient_count);
+    retention->expiry.is_flooded =
+        expired->transient_count + expired->put_off_count > TRICKLE_EVENTS_MAX;
     enum duty_outcome outcome = finish_pass(retention, 0);
     retention->expiry.resume_ms = resume_ms;
     return outcome;
@@ -79,6 +86,20 @@ static void choose_start(struct expiry *expiry, uint64_t now_ms, struct expired 
     expired->from_ms = resumes ? expiry->resume_ms : 0;
     expired->horizon_ms = expiry->horizon_ms;
     expired->summary_bytes = expiry->resume_ms != 0 ? 0 : SUMMARY_BYTES;
+}
+
+// An eviction looks two days ahead, because the clock of an event's node may be fast.
+static void choose_transient(struct retention *retention, uint64_t now_ms, struct expired *expired)
+{
+    expired->early_bytes = retention->transient.bytes_to_evict;
+    retention->transient.bytes_to_evict = 0;
+    if (expired->early_bytes > 0) {
+        expired->transient_ms = now_ms + 2 * TRANSIENT_TTL_MS_MAX;
+        expired->from_ms = 0;
+    } else if (node_has_transient(retention->service->node)) {
+        expired->transient_ms =
+            now_ms - (retention->expiry.is_flooded ? 0 : now_ms % TRANSIENT_INTERVAL_MS);
+    }
 }
 
 static void step_done(struct retention_read *reading)
@@ -96,11 +117,13 @@ static enum duty_outcome read_on(struct retention *retention)
 static enum duty_outcome begin_pass(struct retention *retention)
 {
     struct service *service = retention->service;
-    if (!expiry_is_wanted(retention) || !instant_reached(retention->expiry.next, service->now)) {
+    bool evicts = retention->transient.bytes_to_evict > 0;
+    if (!expiry_is_wanted(retention) ||
+        !(evicts || instant_reached(retention->expiry.next, service->now))) {
         return DUTY_DONE;
     }
     uint64_t now_ms = keeper_clock_now(retention);
-    if (now_ms == 0 || now_ms < store_next_due_ms(service->node->store)) {
+    if (now_ms == 0 || (!evicts && now_ms < store_next_due_ms(service->node->store))) {
         return DUTY_DONE;
     }
     const struct misdatings misdatings = retention_misdatings(retention);
@@ -120,6 +143,7 @@ static enum duty_outcome begin_pass(struct retention *retention)
     memcpy(pass->misdatings, misdatings.items, misdatings_bytes);
     pass->expired.misdatings = (struct misdatings){pass->misdatings, misdatings.count};
     choose_start(&retention->expiry, now_ms, &pass->expired);
+    choose_transient(retention, now_ms, &pass->expired);
     // A later event may follow a misdating that this loop has not read yet.
     int err = version_vector_copy(&read->upper, retention->heard);
     return err ? finish_pass(retention, err) : read_on(retention);

@@ -277,7 +277,7 @@ static struct clock_reading last_activity(const struct retention *retention)
 
 // Takes the lowest of the members' last timestamps, because any one of them may be far ahead. A
 // node without other members may have stored all its recent events in the open series.
-void retention_start_clock(struct retention *retention)
+void keeper_clock_start(struct retention *retention)
 {
     struct clock_reading *trusted = &retention->clock.trusted;
     struct node *node = retention->service->node;

@@ -135,10 +135,17 @@ void retention_turn(struct retention *retention, bool is_repairing)
         policies_turn(retention);
     }
     unlogged_policies_turn(retention);
+    transient_watch_turn(retention);
     policy_requests_turn(retention);
     done_histories_turn(retention);
     keeper_turn(retention);
     pacer_turn(retention);
+}
+
+void retention_start(struct retention *retention)
+{
+    keeper_clock_start(retention);
+    transient_watch_turn(retention); // another loop may take a message before the first turn
 }
 
 void retention_raise_alarms(const struct retention *retention, struct alarm_set *set)

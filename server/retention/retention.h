@@ -60,7 +60,7 @@ void retention_take_loss(struct retention *retention, uint16_t actor, uint64_t f
                          uint64_t last);
 
 // Call it once, after the replica has read the members from the log.
-void retention_start_clock(struct retention *retention);
+void retention_start(struct retention *retention);
 
 // Takes the clock, in ms since 1970, that a HEARTBEAT has brought over a link. 0 is ignored.
 // `actor` is the member at its other end, or 0.
@@ -84,6 +84,9 @@ uint64_t retention_timer_time(struct retention *retention);
 
 // Whether timers wait because this node has no linked member, and does not trust its own clock.
 bool retention_doubts_timer_time(struct retention *retention);
+
+// Whether new transient events must be short-lived for this node's sake.
+bool retention_is_low_on_space(const struct retention *retention);
 
 // The bytes a second to which this node needs all producers to be slowed, or 0.
 uint64_t retention_own_pace(const struct retention *retention);

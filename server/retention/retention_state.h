@@ -116,6 +116,17 @@ struct expiry {
     int error;                // of the last pass
     uint64_t resume_ms;       // where the next pass may begin in the list; 0: at its start
     uint64_t horizon_ms;      // a pass after this time begins at the start
+    bool is_flooded;          // the last pass met many transient events that were due
+};
+
+// See transient_watch.c.
+struct transient_watch {
+    uint64_t policies_serial; // when the loops last got the patterns
+    uint32_t policies_count;
+    struct instant next_look;
+    bool is_low;             // this node's free space
+    uint64_t evicted_at;     // pacer_written_bytes when transient events last went early
+    uint64_t bytes_to_evict; // by the next pass of the expiry, which sets it to 0
 };
 
 // Slows the producers while retention is behind (pacer.c). Bytes are as in pacer_written_bytes.
@@ -201,6 +212,7 @@ struct retention {
     struct keeper keeper;
     struct pacer pacer;
     struct expiry expiry;
+    struct transient_watch transient;
     struct keeper_clock clock;
     struct slow_clock slow_clock;
 };
@@ -360,6 +372,10 @@ bool expiry_is_wanted(const struct retention *retention);
 enum duty_outcome expiry_step(struct retention *retention, struct event_writer *writer);
 void expiry_end_pass(struct retention *retention); // no read may be under way
 
+// --- transient_watch.c ---------------------------------------------------------------------------
+
+void transient_watch_turn(struct retention *retention);
+
 // --- keeper_clock.c ------------------------------------------------------------------------------
 
 // Returns the time that the clock shows at `now` if it has kept its course.
@@ -369,6 +385,7 @@ uint64_t keeper_clock_of_member(const struct retention *retention, link_id link)
 
 // Returns the time by which events expire, in ms since 1970, or 0 while none may expire.
 uint64_t keeper_clock_now(struct retention *retention);
+void keeper_clock_start(struct retention *retention);
 void keeper_clock_turn(struct retention *retention);
 // `is_needed`: events wait for that time.
 void keeper_clock_raise_alarm(const struct retention *retention, bool is_needed,

@@ -40,6 +40,7 @@ static void add_loop(struct node_metrics *sums, const struct loop_metrics *loop)
     sums->causes_skipped += counter_read(&loop->causes_skipped);
     sums->mqtt_missed += counter_read(&loop->mqtt_missed);
     sums->mqtt_skipped += counter_read(&loop->mqtt_skipped);
+    sums->mqtt_expired += counter_read(&loop->mqtt_expired);
     sums->mqtt_wills += counter_read(&loop->mqtt_wills);
     sums->mqtt_takeovers += counter_read(&loop->mqtt_takeovers);
 }

@@ -27,6 +27,7 @@ struct loop_metrics {
     atomic_uint_fast64_t causes_skipped; // gaps that cause_watch.h has given up
     atomic_uint_fast64_t mqtt_missed;    // resumed sessions whose queued events were removed
     atomic_uint_fast64_t mqtt_skipped;   // deliveries left out for their age, expiry or size
+    atomic_uint_fast64_t mqtt_expired;   // transient events that this node's keeper has removed
     atomic_uint_fast64_t mqtt_wills;
     atomic_uint_fast64_t mqtt_takeovers;
 };
@@ -51,6 +52,7 @@ struct node_metrics {
     uint64_t causes_skipped;
     uint64_t mqtt_missed;
     uint64_t mqtt_skipped;
+    uint64_t mqtt_expired;
     uint64_t mqtt_wills;
     uint64_t mqtt_takeovers;
     struct latency_totals syncs;

@@ -79,6 +79,7 @@ void node_free(struct node *node)
     reported_end_deinit(&node->reported_end);
     buffer_deinit(&node->cluster_alarms);
     access_unref(node->access);
+    filter_unref(node->transient.kept);
     reply_guard_free(node->reply_guard);
     token_usage_unref(node->tokenless);
     free(node->services);

@@ -21,6 +21,7 @@
 #include "server/session/produce/missing_causes.h"
 #include "server/session/produce/produce_pace.h"
 #include "server/session/produce/refusals.h"
+#include "server/session/produce/transient.h"
 #include "server/session/reported_end.h"
 #include "storage/identity.h"
 
@@ -75,6 +76,7 @@ struct node {
     uint64_t (*resident_bytes)(void); // as in node_config
     struct cluster_view view;
     struct member_clocks clocks;
+    struct transient_rules transient;
     atomic_bool is_draining; // told to stop: not ready any more, but still serving
     pthread_mutex_t why_lock;
     struct reason why_not;            // under why_lock
@@ -116,6 +118,12 @@ static inline bool node_has_local_keys(const struct node *node)
 static inline bool node_has_dots(const struct node *node)
 {
     return identity_format(node_identity(node)) >= FORMAT_DOTS;
+}
+
+// Whether removals may take only transient events.
+static inline bool node_has_transient(const struct node *node)
+{
+    return identity_format(node_identity(node)) >= FORMAT_MQTT;
 }
 
 // A wait for a member, scaled by the setting cluster_timeout.

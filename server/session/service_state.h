@@ -42,6 +42,9 @@ struct service {
     unsigned access_version;       // of the node's, when it was taken
     struct signatures *signatures; // of derived tokens, verified; NULL until the first one
 
+    struct filter *kept;   // as in the node's transient_rules,
+    unsigned kept_version; // at this version
+
     struct buffer cursor; // the node's vector, encoded
     bool is_stuck;        // as the cluster's view said at the start of the turn
     bool awaits_report;   // a waiter has begun to wait for it, see struct reported_end

@@ -102,11 +102,13 @@ static int folder_set_names(struct expired_folder *folder, struct bytes name)
     return err;
 }
 
-static int folder_init(struct due_walk *walk, struct expired_folder *folder, struct bytes name)
+static int folder_init(struct due_walk *walk, struct expired_folder *folder, struct bytes name,
+                       bool is_transient)
 {
     folder->removal.due_ms = walk->read->expired.time_ms;
+    folder->removal.is_transient = is_transient;
     int err = folder_set_names(folder, name);
-    if (err == 0 && folder->glob) {
+    if (err == 0 && folder->glob && !is_transient) {
         err = details_begin(&folder->list, DETAILS_COMPLETE | DETAILS_NAMED);
     }
     if (err) {
@@ -172,29 +174,37 @@ static int folder_add(struct due_walk *walk, uint32_t at, struct bytes name, str
     return is_too_long && !is_exact ? drop_list(folder) : 0;
 }
 
-static bool folder_matches(const struct expired_folder *folder, struct bytes name)
+static bool folder_matches(const struct expired_folder *folder, struct bytes name,
+                           bool is_transient)
 {
+    if (folder->removal.is_transient != is_transient) {
+        return false;
+    }
     return folder->glob ? glob_matches(folder->glob, name)
                         : bytes_equal(folder->removal.names.text, name);
 }
 
-static int add_event(struct due_walk *walk, struct bytes name, struct event_id id)
+static int add_event(struct due_walk *walk, struct bytes name, struct event_id id, uint64_t due_ms,
+                     bool is_transient)
 {
     struct expired *expired = walk->read->expired.results;
     uint32_t at = expired->recent;
-    if (at == expired->count || !folder_matches(&expired->folders[at], name)) {
-        for (at = 0; at < expired->count && !folder_matches(&expired->folders[at], name);) {
+    if (at == expired->count || !folder_matches(&expired->folders[at], name, is_transient)) {
+        for (at = 0;
+             at < expired->count && !folder_matches(&expired->folders[at], name, is_transient);) {
             at++;
         }
     }
     if (at == expired->count) {
-        int err = folder_init(walk, &expired->folders[at], name);
+        int err = folder_init(walk, &expired->folders[at], name, is_transient);
         if (err) {
             return err;
         }
         expired->count++;
     }
     expired->recent = at;
+    struct removal *removal = &expired->folders[at].removal;
+    removal->due_ms = due_ms > removal->due_ms ? due_ms : removal->due_ms; // if it goes early
     return folder_add(walk, at, name, id);
 }
 
@@ -221,12 +231,17 @@ static int add_events(struct due_walk *walk, const struct chunk_header *header)
         event_next_trusted(&body, &event);
         uint64_t due_ms = hidden >> i & 1 ? 0 : event_due_ms(&event, stored_ms);
         expired->has_spared |= stored_ms != header->timestamp_ms && due_ms > read->expired.time_ms;
-        if (due_ms != 0 && due_ms <= read->expired.time_ms) {
+        bool is_transient = due_ms != 0 && expired->transient_ms != 0 && event_is_transient(&event);
+        if (due_ms != 0 &&
+            due_ms <= (is_transient ? expired->transient_ms : read->expired.time_ms)) {
             struct event_id id = {.counter = header->first + i, .actor = header->actor};
-            err = add_event(walk, event.name, id);
+            err = add_event(walk, event.name, id, due_ms, is_transient);
             walk->has_found = true;
+            expired->transient_count += is_transient;
+            expired->transient_bytes += is_transient ? event.encoded.length : 0;
         } else if (due_ms != 0 && due_ms <= expired->horizon_ms) {
             walk->is_finished = false;
+            expired->put_off_count += due_ms <= read->expired.time_ms;
         }
     }
     walk->is_finished &= err == 0;
@@ -257,11 +272,19 @@ static int add_chunk(struct due_walk *walk, struct event_id id)
     return result == ERR_CORRUPT ? 0 : result;
 }
 
+static bool reaches(const struct read *read, struct due_entry entry)
+{
+    const struct expired *expired = read->expired.results;
+    return entry.time_ms <= read->expired.time_ms ||
+           (entry.time_ms <= expired->transient_ms &&
+            expired->transient_bytes < expired->early_bytes);
+}
+
 static int walk_entries(struct due_walk *walk, const struct due_entry *entries, size_t count)
 {
     struct read *read = walk->read;
     struct expired *expired = read->expired.results;
-    for (size_t i = 0; i < count && entries[i].time_ms <= read->expired.time_ms; i++) {
+    for (size_t i = 0; i < count && reaches(read, entries[i]); i++) {
         if (walk->bytes >= STEP_BYTES || expired_is_full(expired)) {
             return 0;
         }
@@ -277,7 +300,7 @@ static int walk_entries(struct due_walk *walk, const struct due_entry *entries, 
         expired->unswept_count += !walk->has_found;
         expired->last = entries[i];
     }
-    read->done = count < STEP_CHUNKS || entries[count - 1].time_ms > read->expired.time_ms;
+    read->done = count < STEP_CHUNKS || !reaches(read, entries[count - 1]);
     return 0;
 }
 
@@ -301,11 +324,12 @@ static int summarise_folders(struct store *store, const struct read *read)
         expired->from_ms != 0) {
         return 0;
     }
-    uint64_t found_ms = read->done ? read->expired.time_ms : expired->last.time_ms;
+    bool has_all = read->done || expired->last.time_ms > read->expired.time_ms;
+    uint64_t found_ms = has_all ? read->expired.time_ms : expired->last.time_ms;
     int err = 0;
     for (uint32_t i = 0; err == 0 && i < expired->count; i++) {
         struct expired_folder *folder = &expired->folders[i];
-        if (folder->glob && tries_summary(store, read, folder)) {
+        if (folder->glob && !folder->removal.is_transient && tries_summary(store, read, folder)) {
             err = expired_summarise(store, folder, expired->actor, &read->upper, found_ms);
         } else if (folder->list.length == 0 && read->done && expired->misdatings.count > 0) {
             err = drop_list(folder); // so that it supersedes the earlier removals of its name

@@ -17,7 +17,8 @@ enum {
 
 // The removal names a top folder, such as `/logins/**`, or one namespace that no such pattern
 // matches. That of a folder takes exactly the events that were found, and lists their namespaces.
-// If the list gets too long, it takes all due events up to the newest one instead.
+// If the list gets too long, it takes all due events up to the newest one instead. Transient events
+// have removals of their own, which need no list.
 struct expired_folder {
     struct removal removal; // its name points into `text`, and its details into `list`
     struct buffer text;
@@ -32,6 +33,13 @@ struct expired {
     uint16_t actor;       // if it is not 0, the walk makes summaries of this actor's removals
     size_t summary_bytes; // of a folder's new lists between two tries, on average; 0: always tries
     struct misdatings misdatings; // their events are due later than their entries say
+    // Transient events are due by this time instead of the read's; 0: they are like other events.
+    // Beyond the read's time, the walk ends once `transient_bytes` has reached `early_bytes`.
+    uint64_t transient_ms;
+    uint64_t early_bytes;
+    uint64_t transient_bytes; // of those that were found
+    uint64_t transient_count;
+    uint64_t put_off_count; // of those that are due only by the read's time
     // The walk skips the entries before `from_ms`. It lowers that time to include the entries that
     // are new since the previous walk, and to 0 if nothing is left to skip. It sets `resume_ms` to
     // the `from_ms` with which later walks miss no event that is due up to `horizon_ms`, provided

@@ -46,7 +46,7 @@ static int fold_removal(void *context, const struct pending_removal *found)
     struct folding *folding = context;
     const struct removal *removal = &found->removal;
     struct removal *summary = folding->summary;
-    if (found->id.actor != folding->actor || removal->due_ms == 0 ||
+    if (found->id.actor != folding->actor || removal->due_ms == 0 || removal->is_transient ||
         !bytes_equal(removal->names.text, summary->names.text)) {
         return 0;
     }

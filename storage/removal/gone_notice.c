@@ -50,6 +50,7 @@ struct search {
     bool is_complete;                // no record on the disk can add anything
     bool are_seals_spreading;
     bool skips_trims;
+    bool skips_transient;
     bool has_holes;      // the report includes holes whose removals have not arrived
     bool has_new_losses; // the reader has not accounted for all ranges that were given up
     uint64_t lowest;     // serial of the oldest removal that was found
@@ -139,17 +140,6 @@ static bool may_take_only_finished(const struct search *search, const struct los
 
 // --- Adding to a search --------------------------------------------------------------------------
 
-// The position of a loss may have a range from counter 1 on, which position_merge does not accept.
-static int list_spans(struct position *listed, const struct position *position)
-{
-    int err = 0;
-    for (uint32_t i = 0; err == 0 && i < position_spans_count(position); i++) {
-        const struct done_range span = position_span(position, i);
-        err = position_add(listed, span.actor, span.first, span.last);
-    }
-    return err;
-}
-
 // Returns 0, SEARCH_OVER or ERR_MEMORY, as do the following functions that add to a search.
 static int search_add(struct search *search, const struct loss *loss)
 {
@@ -159,7 +149,7 @@ static int search_add(struct search *search, const struct loss *loss)
     }
     search->is_due |= reach == REACH_NOW;
     if (search->listed) {
-        return reach == REACH_NOW ? list_spans(search->listed, loss->position) : 0;
+        return reach == REACH_NOW ? position_add_spans(search->listed, loss->position) : 0;
     }
     if (!search->report) {
         return search->is_due ? SEARCH_OVER : 0;
@@ -312,6 +302,7 @@ static int search_removal(void *context, const struct pending_removal *found)
     // Events behind a seal are not part of the cluster's log, so no cursor has to pass them.
     if (removal->is_behind_seals || !is_new(search, found->serial, found->id) ||
         (search->skips_trims && removal->trimmed.length > 0) ||
+        (search->skips_transient && removal->is_transient) ||
         !names_may_overlap(search->filter, found) ||
         position_reach(search, &removal->position) == REACH_NONE) {
         return 0;
@@ -679,6 +670,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
         .after = after,
         .began = read->view.began_serial,
         .report = report,
+        .skips_transient = read->view.skips_transient,
     };
     report_clear(report);
     int result = search_all(&search, store, read);
@@ -738,6 +730,7 @@ bool gone_proves_intact(struct store *store, const struct filter *filter,
                             .lower = lower,
                             .upper = upper,
                             .accounted = &NOTHING_ACCOUNTED,
+                            .skips_transient = filter && filter_wants_only_numbered(filter),
                             .after = serial};
     pthread_rwlock_rdlock(&gone->lock);
     bool is_intact = gone->behind_seals_serial <= serial && gone->state.repaired_serial <= serial &&
@@ -777,7 +770,11 @@ bool store_port_may_be_withdrawn(struct store_port *port, const struct filter *f
                                  const struct version_vector *lower,
                                  const struct version_vector *upper, uint64_t *serial)
 {
-    struct search search = {.filter = filter, .lower = lower, .upper = upper, .skips_trims = true};
+    struct search search = {.filter = filter,
+                            .lower = lower,
+                            .upper = upper,
+                            .skips_trims = true,
+                            .skips_transient = true};
     return may_find_loss(&search, port->store->gone, serial);
 }
 

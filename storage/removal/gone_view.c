@@ -7,6 +7,7 @@
 
 int gone_view_begin(struct gone_view *view, struct store_port *port, bool is_fresh)
 {
+    view->skips_transient = true;
     view->began_serial = store_port_gone_serial(port);
     if (view->began_serial == 0) {
         return 0;
@@ -29,6 +30,7 @@ int gone_view_resume(struct gone_view *view, const struct gone_view *reader)
     view->told_serial = reader->told_serial;
     view->began_serial = reader->began_serial;
     view->generation = reader->generation;
+    view->skips_transient = reader->skips_transient;
     position_clear(&view->finished);
     if (position_merge(&view->finished, &reader->finished)) {
         return ERR_MEMORY;

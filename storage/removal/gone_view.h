@@ -36,6 +36,7 @@ struct gone_view {
     struct accounted accounted; // the removals that the reader's cursor names
     struct position finished;   // the events that the reader has had
     struct event_id generation; // the removals that say that this subscription had finished them
+    bool skips_transient;       // the removals of transient events
 
     enum read_holes holes;
     enum read_holes holes_before; // the value of `holes` when a step last looked for them
@@ -58,7 +59,7 @@ struct gone_report {
 };
 
 // Starts a reader's view. A fresh reader needs no report of the removals so far; any other reader
-// goes on from `accounted`. ERR_MEMORY.
+// goes on from `accounted`. No reader needs one of transient events. ERR_MEMORY.
 int gone_view_begin(struct gone_view *view, struct store_port *port, bool is_fresh) MUST_CHECK;
 void gone_view_deinit(struct gone_view *view);
 

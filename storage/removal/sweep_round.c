@@ -35,6 +35,8 @@ enum {
     WAVE_GATHER_MS_MAX = 4000,
     HOLD_MS_MAX = 8000,
     HELD_REMOVALS_MAX = 1024,
+    // A member that lags would otherwise get only holes for these, and its readers would doubt.
+    TRANSIENT_KEPT_MS = 600000,
 };
 
 static void round_end(struct sweep_round *round)
@@ -281,6 +283,7 @@ static int skip_settled(struct gone *gone, struct pending_removal *pending,
     uint64_t due_ms = settled->removal.due_ms;
     bool is_trim = settled->removal.trimmed.length > 0;
     if (settled->removal.names.dots != pending->removal.names.dots ||
+        settled->removal.is_transient != pending->removal.is_transient ||
         settled->removal.is_behind_seals || (is_trim && pending->removal.trimmed.length == 0) ||
         (due_ms != 0 && (kind_of(pending) != MEMBER_DUE || pending->removal.due_ms > due_ms))) {
         return 0;
@@ -540,7 +543,9 @@ static bool is_superseded(const struct pending_removal *earlier,
                           const struct pending_removal *later)
 {
     if (earlier->id.actor != later->id.actor || earlier->id.counter >= later->id.counter ||
-        trimmed_is_stored_gap(earlier->removal.trimmed)) {
+        trimmed_is_stored_gap(earlier->removal.trimmed) ||
+        (later->removal.is_transient &&
+         later->removal.due_ms < earlier->removal.due_ms + TRANSIENT_KEPT_MS)) {
         return false;
     }
     return (later->id.actor >= SERIES_ACTOR_MIN && earlier->removal.trimmed.length > 0 &&

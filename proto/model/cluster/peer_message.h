@@ -330,9 +330,10 @@ struct peer_heartbeat {
     // Replace those of the hello, unless `access_on` is zeros.
     struct uuid access_on;
     struct bytes access_held;
-    bool has_alarms;     // false: the last ones still stand
-    struct bytes alarms; // all alarms of the sender, as "code: text" lines
-    uint64_t pace;       // with alarms: the bytes a second to which to slow producers, or 0
+    bool has_alarms;      // false: the last ones still stand
+    struct bytes alarms;  // all alarms of the sender, as "code: text" lines
+    uint64_t pace;        // with alarms: the bytes a second to which to slow producers, or 0
+    bool is_low_on_space; // with alarms: transient events must be short-lived
 };
 enum { PEER_ALARMS_BYTES_MAX = 128 * 1024 }; // more than a node's sets of alarms can hold
 

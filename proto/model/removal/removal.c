@@ -19,7 +19,9 @@ enum {
     FLAG_BEHIND_SEALS = 1 << 2,
     FLAG_TRIM = 1 << 3,
     FLAG_DOTS = 1 << 4, // DOTS_MATCHED_BUT_LINKS
-    FLAGS_KNOWN = FLAG_EXACT | FLAG_ERASURE | FLAG_BEHIND_SEALS | FLAG_TRIM | FLAG_DOTS,
+    FLAG_TRANSIENT = 1 << 5,
+    FLAGS_KNOWN =
+        FLAG_EXACT | FLAG_ERASURE | FLAG_BEHIND_SEALS | FLAG_TRIM | FLAG_DOTS | FLAG_TRANSIENT,
 };
 
 void removal_deinit(struct removal *removal)
@@ -77,7 +79,8 @@ int removal_encode(const struct removal *removal, struct buffer *out)
         REMOVAL_VERSION,
         (removal->names.is_exact ? FLAG_EXACT : 0) | (removal->is_erasure ? FLAG_ERASURE : 0) |
             (removal->is_behind_seals ? FLAG_BEHIND_SEALS : 0) |
-            (removal->trimmed.length > 0 ? FLAG_TRIM : 0) | (has_dots ? FLAG_DOTS : 0),
+            (removal->trimmed.length > 0 ? FLAG_TRIM : 0) | (has_dots ? FLAG_DOTS : 0) |
+            (removal->is_transient ? FLAG_TRANSIENT : 0),
     };
     assert(removal->names.text.length <= UINT16_MAX);
     assert(removal->trimmed.length == 0 || removal->details.length == 0);
@@ -114,9 +117,13 @@ int removal_decode(struct bytes data, struct removal *removal_out)
                   .dots = data.data[1] & FLAG_DOTS ? DOTS_MATCHED_BUT_LINKS : DOTS_SKIPPED},
         .due_ms = load_be64(data.data + 4),
         .is_behind_seals = data.data[1] & FLAG_BEHIND_SEALS,
+        .is_transient = data.data[1] & FLAG_TRANSIENT,
         .is_erasure = data.data[1] & FLAG_ERASURE,
     };
-    if (removal.names.is_exact && removal.names.dots != DOTS_SKIPPED) {
+    bool is_expiry =
+        removal.due_ms != 0 && !(data.data[1] & (FLAG_ERASURE | FLAG_BEHIND_SEALS | FLAG_TRIM));
+    if ((removal.names.is_exact && removal.names.dots != DOTS_SKIPPED) ||
+        (removal.is_transient && !is_expiry)) {
         return ERR_INVALID;
     }
     struct reason ignored;
@@ -198,7 +205,8 @@ bool removal_matches(const struct removal *removal, const struct glob *glob,
         return timestamp_ms < removal->due_ms;
     }
     uint64_t due_ms = event_due_ms(event, timestamp_ms);
-    return due_ms != 0 && due_ms <= removal->due_ms;
+    return due_ms != 0 && due_ms <= removal->due_ms &&
+           (!removal->is_transient || event_is_transient(event));
 }
 
 bool removal_covers(const struct removal *later, const struct removal *earlier)
@@ -211,7 +219,8 @@ bool removal_covers(const struct removal *later, const struct removal *earlier)
     if (later->due_ms != 0 && (earlier->due_ms == 0 || earlier->due_ms > later->due_ms)) {
         return false;
     }
-    if (later->is_behind_seals != earlier->is_behind_seals) {
+    if (later->is_behind_seals != earlier->is_behind_seals ||
+        later->is_transient != earlier->is_transient) {
         return false;
     }
     if ((later->trimmed.length > 0) != (earlier->trimmed.length > 0)) {

@@ -23,7 +23,8 @@ struct removal {
     // remove them; the others never get them, so they neither wait for them nor tell consumers.
     // Its `due_ms` takes every event with a lower timestamp.
     bool is_behind_seals;
-    bool is_erasure; // from `weir rm`: the bytes must leave the files soon
+    bool is_transient; // with `due_ms`: it takes only transient events (ttl.h), and has no details
+    bool is_erasure;   // from `weir rm`: the bytes must leave the files soon
     // A view. If it is not empty, the removal is a trim by the leader: it has an exact name, and
     // takes only numbered events.
     struct bytes trimmed;

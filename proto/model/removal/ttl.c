@@ -3,6 +3,8 @@
 
 #include "proto/model/removal/ttl.h"
 
+#include "proto/model/numbered/numbered.h"
+
 struct attribute ttl_encode(uint64_t ttl_ms, uint8_t room[TTL_LENGTH])
 {
     store_be64(room, ttl_ms);
@@ -41,6 +43,25 @@ uint64_t event_ttl_ms(const struct event *event)
         }
     }
     return 0;
+}
+
+bool event_is_transient(const struct event *event)
+{
+    struct bytes rest = event->attributes;
+    struct attribute attribute;
+    struct event_number number;
+    size_t count;
+    uint64_t ttl_ms = 0;
+    bool is_marked = false;
+    if (rest.length == 0 || attributes_begin(&rest, &count)) {
+        return false;
+    }
+    for (size_t i = 0; i < count && attributes_next(&rest, &attribute) == 0; i++) {
+        ttl_ms = attribute_is_ttl(&attribute) ? ttl_decode(&attribute) : ttl_ms;
+        is_marked |= bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_TRANSIENT));
+    }
+    return is_marked && ttl_ms != 0 && ttl_ms <= TRANSIENT_TTL_MS_MAX &&
+           !event_number_of(event, &number);
 }
 
 uint64_t event_due_ms(const struct event *event, uint64_t timestamp_ms)

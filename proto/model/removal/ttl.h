@@ -8,6 +8,12 @@
 #define TTL_MS_MAX ((uint64_t)36500 * 24 * 3600 * 1000)
 #define TTL_RANGE_TEXT "from 1ms to 36500d"
 
+// An unnumbered event is *transient* if it has this attribute, with any value, and a TTL of at most
+// a day. No reader is told of its expiry, which may come early on a full disk. The attribute is an
+// ordinary one, so that every program that copies events keeps it.
+#define ATTRIBUTE_TRANSIENT "mqtt-transient"
+#define TRANSIENT_TTL_MS_MAX ((uint64_t)24 * 3600 * 1000)
+
 enum { TTL_LENGTH = 8, TTL_ATTRIBUTE_BYTES = 15 }; // the value, and the encoded attribute
 
 static inline bool ttl_is_valid(uint64_t ttl_ms)
@@ -39,6 +45,8 @@ int attributes_append_ttl(struct buffer *out, const struct attribute *attributes
 
 // Returns the event's TTL, or 0 if it has none.
 uint64_t event_ttl_ms(const struct event *event);
+
+bool event_is_transient(const struct event *event);
 
 // Returns the time at which the event is due, or 0 if it has no TTL.
 uint64_t event_due_ms(const struct event *event, uint64_t timestamp_ms);

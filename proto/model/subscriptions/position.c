@@ -505,3 +505,13 @@ bool position_has_series(const struct position *position)
     }
     return false;
 }
+
+int position_add_spans(struct position *position, const struct position *other)
+{
+    int err = 0;
+    for (uint32_t i = 0; err == 0 && i < position_spans_count(other); i++) {
+        const struct done_range span = position_span(other, i);
+        err = position_add(position, span.actor, span.first, span.last);
+    }
+    return err;
+}

@@ -34,6 +34,9 @@ int position_cover(struct position *position, const struct version_vector *vecto
 // What is done in either, into `to`. ERR_MEMORY leaves `to` with a part of it.
 int position_merge(struct position *to, const struct position *from) MUST_CHECK;
 
+// The same for an `other` that may have a range from counter 1 on. ERR_MEMORY.
+int position_add_spans(struct position *position, const struct position *other) MUST_CHECK;
+
 // Keeps only the events that are inside `other`, or only those that are outside. ERR_MEMORY leaves
 // a part of them.
 int position_keep(struct position *position, const struct position *other,

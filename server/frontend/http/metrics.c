@@ -252,6 +252,8 @@ static void put_mqtt(struct json_writer *to, const struct node_metrics *metrics)
                 "Times that a resumed MQTT session found that queued events were removed.");
     put_counter(to, "weir_mqtt_skipped_total", metrics->mqtt_skipped,
                 "Deliveries to MQTT clients that were left out for their age, expiry or size.");
+    put_counter(to, "weir_mqtt_expired_total", metrics->mqtt_expired,
+                "MQTT messages of QoS 0 that this node has removed by their default expiry.");
     put_counter(to, "weir_mqtt_wills_total", metrics->mqtt_wills,
                 "Wills of MQTT clients that this node has published.");
     put_counter(to, "weir_mqtt_takeovers_total", metrics->mqtt_takeovers,

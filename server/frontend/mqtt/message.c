@@ -250,10 +250,14 @@ int message_append_events(struct buffer *out, const struct mqtt_message *message
         return err;
     }
     size_t length_before = out->length;
+    if (marks->transient) {
+        draft_add_text(&draft, ATTRIBUTE_TRANSIENT, bytes_of_text("1"));
+    }
     err = append_event(out, bytes_of_text("/"), message, &draft, marks->transient, refusal);
     if (err || !message->is_retained) {
         return err ? err : 1;
     }
+    draft.count -= marks->transient != NULL; // a retained value stays
     uint8_t room[TTL_LENGTH];
     struct attribute ttl = ttl_encode(CLEARED_TTL_MS, room);
     err = append_event(out, bytes_of_text(RETAINED_PREFIX), message, &draft,

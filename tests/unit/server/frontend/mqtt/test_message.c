@@ -105,7 +105,8 @@ START_TEST(a_retained_copy_follows_and_expires_only_if_it_is_empty)
     struct attribute transient = ttl_encode(5, room);
     marks = (struct message_marks){.client_id = bytes_of_text("c"), .transient = &transient};
     ck_assert_int_eq(store_message("a", "x", 0, true), 2);
-    assert_event_is(&stored[0], "/a mqtt-qos=0 mqtt-retain=1 mqtt-client=c $ttl=?");
+    assert_event_is(&stored[0],
+                    "/a mqtt-qos=0 mqtt-retain=1 mqtt-client=c mqtt-transient=1 $ttl=?");
     assert_event_is(&stored[1], "/$weir/retained/a mqtt-qos=0 mqtt-retain=1 mqtt-client=c");
     for (size_t i = 0; i < 2; i++) {
         struct event_message message;
