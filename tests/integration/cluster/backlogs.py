@@ -7,7 +7,7 @@ import contextlib
 import itertools
 import os
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from http.client import HTTPException
 
 import steady_clients
@@ -33,7 +33,11 @@ def produce_keyed(node: Node, namespace: str, key: str) -> Answer:
 
 
 def import_events(
-    node: Node, size: int, produce_bytes: int = SMALL_PRODUCE_BYTES, replicas: int = 1
+    node: Node,
+    size: int,
+    produce_bytes: int = SMALL_PRODUCE_BYTES,
+    replicas: int = 1,
+    before_produce: Callable[[int], None] = lambda size: None,
 ) -> None:
     """Stores `size` bytes of plain events that do not compress."""
     count = produce_bytes // EVENT_BYTES
@@ -41,7 +45,10 @@ def import_events(
     head = empty[:-EVENT_BYTES]
     with wire.Connection(node) as connection:
         for _ in range(0, size, produce_bytes):
-            events = b"".join(head + os.urandom(EVENT_BYTES) for _ in range(count))
+            data = os.urandom(count * EVENT_BYTES)  # each call lets all other threads take a turn
+            starts = range(0, len(data), EVENT_BYTES)
+            events = b"".join(head + data[start : start + EVENT_BYTES] for start in starts)
+            before_produce(produce_bytes)
             reply = connection.ask(wire.PRODUCE, None, count, events, replicas, seconds=PATIENCE)
             expect(reply[0] == wire.R_PRODUCED, "the import has failed", reply)
 
@@ -247,13 +254,12 @@ class Sites(Members):
         ask(self.neighbour, "GET", "/events/marker?follow&limit=1", seconds=PATIENCE)
         post(self.neighbour, "/events/effect")
 
+    def has_effect(self, node: Node) -> bool:
+        """Whether the node has stored that event, which it cannot show during the backlog."""
+        return bool(ask(node, "GET", "/namespaces?namespace=/effect").body.strip())
+
     def wait_for_effect(self, node: Node) -> None:
-        """Returns when the node has stored that event, which it cannot show yet."""
-
-        def has_stored() -> bool:
-            return bool(ask(node, "GET", "/namespaces?namespace=/effect").body.strip())
-
-        wait_until(has_stored, f"node {node.number} has stored the effect", PATIENCE)
+        wait_until(lambda: self.has_effect(node), f"node {node.number} has the effect", PATIENCE)
 
 
 @contextlib.contextmanager

@@ -3,6 +3,10 @@
 
 Nothing here is timed. A backlog takes its line half a minute, and a test waits for its conditions
 only until the backlog's last event has arrived. Then it lifts the limits, to end quickly.
+
+A slow machine must not use up the backlog, so the lines advance with the test: by a ration for each
+produce of the import, and for each poll of a condition. The polls go on while clients wait, so the
+backlog still arrives before the steps of a client that waits for it.
 """
 
 import contextlib
@@ -48,6 +52,9 @@ import weir
 BACKLOG_BYTES = 32 * MB
 MBIT = 8 if SLOWNESS == 1 else 4
 STEPS = 10  # of each client
+IMPORT_SHARE = 1 / 4  # of a backlog, which a line may carry during its import
+CHORE_SHARE = 1 / 8  # the same during a restart, or another step that needs only the processor
+POLL_SECONDS = 0.3  # the lines' ration. Only on a slow machine does a poll take longer
 LAST = "/last"  # the namespace of a backlog's last event
 ALARM = "send_backlog"
 
@@ -65,8 +72,15 @@ class Backlog:
 
     def __init__(self, trio, importer, receivers, size=BACKLOG_BYTES, **options):
         self.trio, self.receivers, self.size = trio, receivers, size
-        import_events(importer, size, **options)
-        post(importer, f"/events{LAST}", "last")
+        self.fastest_rate = max(trio.lines.bytes_per_second.values())
+
+        def let_lines_follow(produce_bytes):
+            trio.lines.renew_ration(IMPORT_SHARE * produce_bytes / self.fastest_rate)
+
+        with trio.lines.rationed():
+            import_events(importer, size, before_produce=let_lines_follow, **options)
+        with self.kept():
+            post(importer, f"/events{LAST}", "last")
         self.carried_before = trio.lines.carried_bytes()
 
     @classmethod
@@ -77,6 +91,10 @@ class Backlog:
     def to_fetch(cls, trio, **options):
         return cls(trio, trio.healthy[1], [trio.sick], replicas=2, **options)
 
+    def kept(self):
+        """Most of the backlog outlasts the block, however long that takes."""
+        return self.trio.lines.rationed(CHORE_SHARE * self.size / self.fastest_rate)
+
     def is_under_way(self):
         return not any(b'"data"' in ask(n, "GET", f"/events{LAST}").body for n in self.receivers)
 
@@ -84,11 +102,13 @@ class Backlog:
         """Fails unless the condition holds before the backlog has arrived."""
 
         def is_met():
+            self.trio.lines.renew_ration(POLL_SECONDS)
             answer = condition()
             expect(self.is_under_way(), f"the whole backlog has arrived before: {what}")
             return answer
 
-        return wait_until(is_met, what, 2 * PATIENCE)
+        with self.trio.lines.rationed():
+            return wait_until(is_met, what, 2 * PATIENCE)
 
     def wait_until_flowing(self, flowed=2 * MB):
         """By then, the buffers of the lines are full, and unequal lines have drifted apart."""
@@ -103,6 +123,9 @@ class Backlog:
     def wait_for_steps(self, clients):
         goals = [len(client.step_ends) + STEPS for client in clients]
         self.wait_until(lambda: have_made(clients, goals), f"each client has made {STEPS} steps")
+
+    def wait_for_effect(self, node):
+        self.wait_until(lambda: self.trio.has_effect(node), f"node {node.number} has the effect")
 
     def wait_for_new_leader(self):
         def has_new_leader():
@@ -326,9 +349,11 @@ def a_backlog_to_fetch_fails_readiness_only_while_a_majority_is_ready(folder):
         backlog.wait_until(lambda: readiness(trio.sick) == 503, "/readyz fails")
         expect_equal([readiness(node) for node in trio.healthy], [200, 200], "the others' /readyz")
         for other in trio.healthy:  # the second one is the importer
-            other.stop(PATIENCE)
+            with backlog.kept():
+                other.stop(PATIENCE)
             backlog.wait_until(lambda: readiness(trio.sick) == 200, f"ready without {other.number}")
-            other.start()
+            with backlog.kept():
+                other.start()
             backlog.wait_until(lambda: readiness(trio.sick) == 503, "/readyz fails again")
         finish(backlog)
 
@@ -359,7 +384,8 @@ def open_sites(folder):
 def three_go_on_while_the_neighbour_of_a_far_importer_makes_keyed_produces(folder):
     with open_sites(folder) as sites, sites.clients() as clients:
         backlog = Backlog.to_send(sites)
-        sites.write_effect()
+        with backlog.kept():
+            sites.write_effect()
         with sites.keyed_writer(sites.neighbour) as writer:
             backlog.wait_until(lambda: writer.statuses, "the first keyed produce has ended")
             backlog.wait_for_steps(clients)
@@ -375,7 +401,7 @@ def three_go_on_while_a_far_pair_returns_from_a_cut_link_by_link(folder):
         sites.write_effect()
         sites.lines.rejoin_pair(*first)
         for node in sites.healthy:
-            sites.wait_for_effect(node)
+            backlog.wait_for_effect(node)
         for line in others:
             carried = sites.lines.carried_bytes()[line]
             sites.lines.rejoin_pair(*line)
@@ -404,14 +430,16 @@ def one_of_three_serves_after_a_restart_while_it_holds_back_an_effect_of_a_far_p
             later = [kind(node, peer, sites.sick) for kind in KINDS_AFTER_RESTART]
             with sites.clients(nodes=sites.healthy[:2]) as clients:
                 backlog = Backlog.to_send(sites)
-                sites.write_effect()
-                sites.wait_for_effect(node)
+                with backlog.kept():
+                    sites.write_effect()
+                backlog.wait_for_effect(node)
                 backlog.wait_for_steps(clients)
-                if name == "kill":
-                    node.kill()
-                else:
-                    node.stop(PATIENCE)
-                node.start()
+                with backlog.kept():
+                    if name == "kill":
+                        node.kill()
+                    else:
+                        node.stop(PATIENCE)
+                    node.start()
                 with running(later):
                     backlog.wait_for_steps(clients + later)
                     finish(backlog, clients + later)

@@ -290,10 +290,13 @@ class FaultProxy:
         elif not wanted and key is not None:
             self.selector.unregister(sock)
 
+    def _has_room(self, pair, flow):
+        return flow.size < self.waiting_bytes_max
+
     def _move_flow(self, pair, flow, now):
         rule = self._rule_of(pair, flow)
         stopped = bool(rule and rule.stopped)
-        self._set_reading(flow.source, not stopped and flow.size < self.waiting_bytes_max)
+        self._set_reading(flow.source, not stopped and self._has_room(pair, flow))
         if stopped:
             return None
         while flow.waiting and pair in self.pairs:

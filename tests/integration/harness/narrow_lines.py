@@ -5,9 +5,11 @@ however little the sender queues. Here a line holds about 100 kB, and the sender
 """
 
 import collections
+import contextlib
 import itertools
 import socket
 import time
+from collections.abc import Iterator
 
 from harness.fault_proxy import FaultProxy, Flow, Pair
 
@@ -15,6 +17,10 @@ RECEIVE_BUFFER_BYTES = 32 * 1024  # the kernel doubles it
 SEGMENT_BYTES = 1448  # as on Ethernet. The kernel sizes the sender's buffer by it
 
 Line = tuple[int, int]  # the sending and the receiving node
+
+
+def line_of(pair: Pair, flow: Flow) -> Line:
+    return (pair.dialler, pair.node) if flow.source is pair.client else (pair.node, pair.dialler)
 
 
 class NarrowLines(FaultProxy):
@@ -28,6 +34,7 @@ class NarrowLines(FaultProxy):
         self.free_at: dict[Line, float] = collections.defaultdict(float)
         self.shared: dict[Line, Line] = {}  # the line whose time it uses
         self.carried: dict[Line, int] = collections.Counter()
+        self.seconds_left: dict[Line, float] = {}  # of the lines that are rationed
         super().__init__()
 
     def limit(self, one: int, other: int, mbit: float) -> None:
@@ -52,6 +59,26 @@ class NarrowLines(FaultProxy):
         with self.lock:
             self.bytes_per_second.clear()
 
+    @contextlib.contextmanager
+    def rationed(self, seconds: float = 0) -> Iterator[None]:
+        """Within the block, each limited line carries only so many seconds' worth of bytes."""
+        with self.lock:
+            assert not self.seconds_left, "the lines are rationed already"
+            self.seconds_left = dict.fromkeys(self.bytes_per_second, seconds)
+        try:
+            yield
+        finally:
+            with self.lock:
+                self.seconds_left.clear()
+            self._wake()
+
+    def renew_ration(self, seconds: float) -> None:
+        """The unused part of the last ration lapses, and an excess counts against the new one."""
+        with self.lock:
+            for line, left in self.seconds_left.items():
+                self.seconds_left[line] = min(left, 0) + seconds
+        self._wake()
+
     def carried_bytes(self) -> collections.Counter[Line]:
         """The bytes that each line has taken from its sender so far."""
         with self.lock:
@@ -64,17 +91,22 @@ class NarrowLines(FaultProxy):
         return new
 
     def _take(self, pair: Pair, flow: Flow, data: bytes) -> None:
-        is_dialler = flow.source is pair.client
-        line = (pair.dialler, pair.node) if is_dialler else (pair.node, pair.dialler)
+        line = line_of(pair, flow)
         self.carried[line] += len(data)
         start = time.monotonic()
         if rate := self.bytes_per_second.get(line):
+            if line in self.seconds_left:
+                self.seconds_left[line] -= len(data) / rate
             line = self.shared.get(line, line)
             start = max(start, self.free_at[line])
             self.free_at[line] = start + len(data) / rate
         rule = self._rule_of(pair, flow)
         flow.waiting.append((start + (rule.delay if rule else 0), data))
         flow.size += len(data)
+
+    def _has_room(self, pair: Pair, flow: Flow) -> bool:
+        is_spent = self.seconds_left.get(line_of(pair, flow), 0) < 0
+        return not is_spent and bool(super()._has_room(pair, flow))
 
     def _move_flow(self, pair: Pair, flow: Flow, now: float) -> float | None:
         was_full = flow.size >= self.waiting_bytes_max
