@@ -9,6 +9,7 @@
 //
 // Chunks of timers (timer_lists.h) can be millions, and moving them would leave as many tombstones
 // for a start to pass. So the commit puts them here at once, and the sweep leaves them here.
+// The chunks of MQTT's folders count as chunks of timers.
 
 #include "storage/store_state.h"
 

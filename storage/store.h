@@ -264,7 +264,10 @@ struct append {
     struct append_tag tag;              // FIND_TAG, SHUT_OUT; optional: PRODUCE, SYSTEM, FOUND
     uint64_t uptime_ms;                 // of this run, at the submission
     bool is_patient;                    // it may wait for another commit, see store_port_defer
-    bool has_ttl;   // PRODUCE, CHUNKS, VOTE: some events may have a time to live
+    bool has_ttl; // PRODUCE, CHUNKS, VOTE: some events may have a time to live
+    // PRODUCE: some events may be in the folders of MQTT. No run is compressed, because the commit
+    // cuts the runs, and gives these events chunks with CHUNK_HAS_SYSTEM.
+    bool has_mqtt;
     uint32_t owner; // the submitter's: whose it is
     // results
     int result;     // 0, STORE_DUPLICATE, STORE_GAP, STORE_FORK, STORE_ISSUED; ERR_FULL,

@@ -56,6 +56,7 @@ static void piece_submit(struct cluster *cluster)
         .runs_count = reissue->runs_count,
         .events = events,
         .has_ttl = true, // the commit looks for itself
+        .has_mqtt = !reissue->is_system,
     };
     service_append(cluster->service, &reissue->append, APPEND_OF_REISSUE);
 }

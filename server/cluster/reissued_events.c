@@ -199,9 +199,9 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
 {
     struct bytes body;
     bool is_system = (header->flags & CHUNK_HAS_SYSTEM) != 0;
-    if (is_system && !reissue->is_system && header->actor < SERIES_ACTOR_MIN) {
-        return 0; // what the system said under the old actor is its business
-    }
+    // What the system said under the old actor is its business, but a retained copy stays with its
+    // original. A session's record with a new id would pass for that of a new connection.
+    bool takes_only_retained = is_system && !reissue->is_system && header->actor < SERIES_ACTOR_MIN;
     bool has_receipt = reissued_before_has_chunk(reissue, chunk);
     bool needs_receipt = !is_system;
     int err = chunk_body(header, chunk, scratch, &body);
@@ -209,10 +209,11 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
         struct event event;
         struct event_id id = {.counter = header->first + i, .actor = header->actor};
         err = event_next(&body, &event);
-        if (err || header->gone >> i & 1) {
+        if (err || header->gone >> i & 1 ||
+            (takes_only_retained && !namespace_is_retained(event.name))) {
             continue;
         }
-        if (is_system && !is_copy_of_job(&event)) {
+        if (is_system && !is_copy_of_job(&event) && !namespace_is_retained(event.name)) {
             count_timer_record(reissue, &event, id);
             err = add_system_event(reissue, &event, id);
             continue;

@@ -68,7 +68,8 @@ static bool names_hidden(const struct filter *filter)
     for (size_t i = 0; i < filter_globs_count(filter); i++) {
         bool is_exact;
         struct bytes prefix = glob_prefix(filter_glob(filter, i), &is_exact);
-        if (is_exact ? namespace_is_hidden(prefix) : namespace_is_timer(prefix)) {
+        if ((is_exact && namespace_is_hidden(prefix)) || namespace_is_timer(prefix) ||
+            namespace_is_session(prefix)) {
             return true;
         }
     }

@@ -3,13 +3,15 @@
 //
 // Runs of encoded events are handled, never single ones: a chunk's body is a view of the append's
 // own bytes wherever its runs lie back to back, and is copied only when several appends share a
-// chunk.
+// chunk. Only a produce with events of MQTT's folders is walked, and cut where they begin and end:
+// readers take or skip a chunk as a whole, so it never mixes the system's events with others.
 #include <assert.h>
 #include <stdlib.h>
 
 #include "proto/base/compress.h"
 #include "proto/base/limits.h"
 #include "proto/base/planted.h"
+#include "proto/model/events/namespace.h"
 #include "proto/model/events/thin_chunk.h"
 #include "storage/change_copies.h"
 #include "storage/commit/commit.h"
@@ -83,19 +85,19 @@ static int builder_reserve(struct builder *builder, size_t length)
 static int list_chunk(struct store *store, const struct chunk_header *header, struct bytes chunk)
 {
     struct disk_batch *batch = store->commit->batch;
-    bool is_of_timers = false;
+    bool is_unlisted = false;
     if (header->flags & CHUNK_HAS_SYSTEM) {
-        int err = sweep_list_timers(store, batch, header, chunk, &is_of_timers);
+        int err = sweep_list_timers(store, batch, header, chunk, &is_unlisted);
         if (err) {
             return err;
         }
-        if (is_of_timers) {
+        if (is_unlisted) {
             removal_chunks_add_timers(batch, header, &store->commit->totals);
         } else {
             strand_list_system_chunk(batch, (struct event_id){header->first, header->actor});
         }
     }
-    sweep_note_chunk(store, batch, header, is_of_timers);
+    sweep_note_chunk(store, batch, header, is_unlisted);
     return 0;
 }
 
@@ -282,29 +284,62 @@ static bool run_fits(const struct builder *builder, struct append_run run)
            builder->body.length + run.length <= CHUNK_BODY_BYTES_CLOSE;
 }
 
-static int builder_add_runs(struct builder *builder, struct append *append)
+// Adds a run of an append, of which `left` events are not in chunks yet.
+static int builder_add_run(struct builder *builder, const struct append *append,
+                           struct append_run run, const uint8_t *bytes, uint16_t flags,
+                           uint32_t left)
+{
+    assert(run.count > 0 && run.count <= CHUNK_EVENTS_MAX && run.count <= left);
+    if (builder->count > 0 && (flags != builder->flags || !run_fits(builder, run))) {
+        bool is_between_produces = left == append->events || append->is_separate;
+        int err = builder_close_chunk(builder, is_between_produces ? 0 : left);
+        if (err) {
+            return err;
+        }
+    }
+    builder->flags = flags;
+    uint32_t open = append->is_separate ? 0 : left - run.count;
+    return run.compressed_length > 0 ? builder_add_compressed(builder, run, bytes, open)
+                                     : builder_add_plain(builder, run, bytes);
+}
+
+// Returns the first events of a plain run that are all the system's, or all not, and their flags.
+static struct append_run run_front(struct append_run run, const uint8_t *bytes, uint16_t *flags_out)
+{
+    assert(run.compressed_length == 0);
+    struct append_run front = {0};
+    for (struct bytes rest = bytes_of(bytes, run.length); rest.length > 0; front.count++) {
+        struct event event;
+        event_next_trusted(&rest, &event);
+        uint16_t flags = namespace_is_system(event.name) ? CHUNK_HAS_SYSTEM : 0;
+        if (front.count > 0 && flags != *flags_out) {
+            break;
+        }
+        *flags_out = flags;
+        front.length += (uint32_t)event.encoded.length;
+    }
+    return front;
+}
+
+static int builder_add_runs(struct builder *builder, struct append *append, uint16_t flags)
 {
     uint32_t left = append->events;
     const uint8_t *at = append->bytes.data;
     append->first = builder->store->commit->clock + !IS_PLANTED(PLANTED_REUSE_COUNTER);
     append->actor = builder->store->config.actor;
     for (uint32_t i = 0; i < append->runs_count; i++) {
-        struct append_run run = append->runs[i];
-        int result = 0;
-        assert(run.count > 0 && run.count <= CHUNK_EVENTS_MAX && run.count <= left);
-        if (builder->count > 0 && !run_fits(builder, run)) {
-            result = builder_close_chunk(builder, i == 0 || append->is_separate ? 0 : left);
-        }
-        left -= run.count;
-        if (result == 0) {
-            uint32_t open = append->is_separate ? 0 : left;
-            result = run.compressed_length > 0 ? builder_add_compressed(builder, run, at, open)
-                                               : builder_add_plain(builder, run, at);
-        }
-        if (result != 0) {
-            return result;
-        }
-        at += run.compressed_length > 0 ? run.compressed_length : run.length;
+        struct append_run rest = append->runs[i];
+        do {
+            struct append_run run = append->has_mqtt ? run_front(rest, at, &flags) : rest;
+            int err = builder_add_run(builder, append, run, at, flags, left);
+            if (err) {
+                return err;
+            }
+            left -= run.count;
+            at += run.compressed_length > 0 ? run.compressed_length : run.length;
+            rest.count -= run.count;
+            rest.length -= run.length;
+        } while (rest.count > 0);
     }
     assert(left == 0 && at == append->bytes.data + append->bytes.length);
     return 0;
@@ -313,15 +348,10 @@ static int builder_add_runs(struct builder *builder, struct append *append)
 static int builder_add_system(struct builder *builder, struct append *append)
 {
     int result = builder_close_chunk(builder, 0);
-    builder->flags = CHUNK_HAS_SYSTEM;
     if (result == 0) {
-        result = builder_add_runs(builder, append);
+        result = builder_add_runs(builder, append, CHUNK_HAS_SYSTEM);
     }
-    if (result == 0) {
-        result = builder_close_chunk(builder, 0);
-    }
-    builder->flags = 0;
-    return result;
+    return result == 0 ? builder_close_chunk(builder, 0) : result;
 }
 
 int builder_add_produce(struct builder *builder, struct append *append)
@@ -337,7 +367,7 @@ int builder_add_produce(struct builder *builder, struct append *append)
     }
     builder->has_ttl |= append->has_ttl;
     int result =
-        is_system ? builder_add_system(builder, append) : builder_add_runs(builder, append);
+        is_system ? builder_add_system(builder, append) : builder_add_runs(builder, append, 0);
     if (result != 0 || append->system_event.length == 0) {
         return result;
     }

@@ -19,14 +19,14 @@ enum { SWEEP_TRIMS_GATHERED = 256 };
 // The commit calls these three: when it puts a new chunk into its batch, when
 // it has written the batch but still holds chunks_lock, and when it has published the batch.
 void sweep_note_chunk(struct store *store, struct disk_batch *batch,
-                      const struct chunk_header *header, bool is_of_timers);
+                      const struct chunk_header *header, bool is_unlisted);
 void sweep_note_write(struct store *store, const struct append *appends);
 void sweep_note_publish(struct store *store, bool has_thin_chunk, bool is_urgent);
 
 // The commit calls this for each verified chunk that it writes, as timer_lists_add.
 int sweep_list_timers(struct store *store, struct disk_batch *batch,
                       const struct chunk_header *header, struct bytes chunk,
-                      bool *is_of_timers_out) MUST_CHECK;
+                      bool *is_unlisted_out) MUST_CHECK;
 
 // Ends store_wait_sweep, because there may be new work. Any thread.
 void sweep_wake(struct store *store);

@@ -25,7 +25,7 @@ struct loaded_chunk {
     struct chunk_place place;
     struct chunk_header header;
     struct bytes bytes; // a view of edit.chunk
-    bool is_of_timers;
+    bool is_unlisted;
 };
 
 // An empty range that may still grow.
@@ -175,11 +175,11 @@ static int load_chunk(struct store *store, const struct chunk_place *place,
     }
     chunk->place = *place;
     chunk->bytes = buffer_bytes(buffer);
-    chunk->is_of_timers = false;
-    if (err == 0 && place->actor >= SERIES_ACTOR_MIN && (chunk->header.flags & CHUNK_HAS_SYSTEM)) {
+    chunk->is_unlisted = false;
+    if (err == 0 && (chunk->header.flags & CHUNK_HAS_SYSTEM)) {
         struct bytes body;
         err = chunk_body(&chunk->header, chunk->bytes, &store->sweep->edit.plain, &body);
-        chunk->is_of_timers = err == 0 && chunk_is_of_timers(&chunk->header, body);
+        chunk->is_unlisted = err == 0 && chunk_is_unlisted(&chunk->header, body);
     }
     return err;
 }
@@ -207,7 +207,7 @@ static void count_old(struct sweep_edit *edit, const struct loaded_chunk *chunk,
     ledger->swept.bytes += chunk->header.plain_length;
     ledger->garbage_bytes += chunk->bytes.length + SWEEP_KEYS_BYTES;
     sweep_ledger_mark(ledger, &chunk->place);
-    if (chunk->is_of_timers) {
+    if (chunk->is_unlisted) {
         edit->removal_events += removal_chunks_set_timers(
             edit->log, edit->batch, id_of(&chunk->place), (uint8_t)events_left);
     } else if (chunk->header.flags & CHUNK_HAS_SYSTEM) {
@@ -218,14 +218,14 @@ static void count_old(struct sweep_edit *edit, const struct loaded_chunk *chunk,
 }
 
 // Puts the chunk that edit.thin holds in the place of those that count_old has counted.
-static void put_thin(struct sweep_edit *edit, const struct strand_record *record, bool is_of_timers)
+static void put_thin(struct sweep_edit *edit, const struct strand_record *record, bool is_unlisted)
 {
     struct chunk_header header;
     struct totals *swept = &edit->ledger.swept;
     chunk_header_load(edit->thin.data, &header);
     strand_put_unlisted_chunk(edit->batch, &header, buffer_bytes(&edit->thin),
                               record->timestamp_ms_max, record->ordinal);
-    if ((header.flags & CHUNK_HAS_SYSTEM) && !is_of_timers) {
+    if ((header.flags & CHUNK_HAS_SYSTEM) && !is_unlisted) {
         strand_list_system_chunk(edit->batch, (struct event_id){header.first, header.actor});
     }
     swept->chunks--;
@@ -242,7 +242,7 @@ static void retire_chunk(struct sweep_edit *edit, const struct loaded_chunk *chu
 {
     count_old(edit, chunk, 0);
     edit->ledger.tombstones++;
-    if ((chunk->header.flags & CHUNK_HAS_SYSTEM) && !chunk->is_of_timers) {
+    if ((chunk->header.flags & CHUNK_HAS_SYSTEM) && !chunk->is_unlisted) {
         strand_unlist_system_chunk(edit->batch, &chunk->place);
     }
 }
@@ -444,7 +444,7 @@ static int edit_chunk(struct store *store, struct open_ranges *ranges,
     err = thin_chunk_append(&edit->thin, &chunk.header, chunk.bytes, gone, stubs, &edit->scratch);
     if (err == 0) {
         count_old(edit, &chunk, chunk.header.count - (unsigned)__builtin_popcountll(gone));
-        put_thin(edit, &place->record, chunk.is_of_timers);
+        put_thin(edit, &place->record, chunk.is_unlisted);
     }
     return err;
 }

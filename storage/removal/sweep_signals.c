@@ -69,13 +69,13 @@ void store_hurry_compaction(struct store *store, uint64_t garbage_bytes)
 
 // A sender keeps a stub of every event that may need one, and cuts empty ranges at its blocks.
 void sweep_note_chunk(struct store *store, struct disk_batch *batch,
-                      const struct chunk_header *header, bool is_of_timers)
+                      const struct chunk_header *header, bool is_unlisted)
 {
     if (header->stubs != 0 || chunk_is_empty(header)) {
         struct due_entry entry = {.chunk = {.counter = header->first, .actor = header->actor}};
         due_list_put(batch, DUE_REVISIT, entry);
     }
-    if ((header->flags & CHUNK_HAS_SYSTEM) && !is_of_timers) {
+    if ((header->flags & CHUNK_HAS_SYSTEM) && !is_unlisted) {
         atomic_fetch_add(&store->sweep->system_chunks, 1);
     }
 }
@@ -97,10 +97,10 @@ static bool has_batch_entries(const struct sweep_timers *timers)
 }
 
 int sweep_list_timers(struct store *store, struct disk_batch *batch,
-                      const struct chunk_header *header, struct bytes chunk, bool *is_of_timers_out)
+                      const struct chunk_header *header, struct bytes chunk, bool *is_unlisted_out)
 {
     struct sweep_timers *timers = &store->sweep->timers;
-    int err = timer_lists_add(batch, header, chunk, &timers->batch, is_of_timers_out);
+    int err = timer_lists_add(batch, header, chunk, &timers->batch, is_unlisted_out);
     if (has_batch_entries(timers)) {
         atomic_store(&timers->has_any, true); // before a client can know the timer
     }

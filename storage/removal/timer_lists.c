@@ -17,13 +17,14 @@ static bool is_system_chunk_of_series(const struct chunk_header *header)
     return header->actor >= SERIES_ACTOR_MIN && (header->flags & CHUNK_HAS_SYSTEM);
 }
 
-bool chunk_is_of_timers(const struct chunk_header *header, struct bytes body)
+bool chunk_is_unlisted(const struct chunk_header *header, struct bytes body)
 {
     bool has_record = false;
-    for (unsigned i = 0; is_system_chunk_of_series(header) && i < header->count; i++) {
+    for (unsigned i = 0; (header->flags & CHUNK_HAS_SYSTEM) && i < header->count; i++) {
         struct event event;
         event_next_trusted(&body, &event);
-        if (namespace_is_timer(event.name) || namespace_is_calendar(event.name)) {
+        if (namespace_is_timer(event.name) || namespace_is_calendar(event.name) ||
+            namespace_is_of_mqtt(event.name)) {
             has_record = true;
         } else if (!(header->gone >> i & 1) &&
                    !bytes_equal(event.name, bytes_of_text(REMOVALS_NAMESPACE))) {
@@ -68,16 +69,16 @@ static void put_entries(struct disk_batch *batch, const struct chunk_header *hea
 }
 
 int timer_lists_add(struct disk_batch *batch, const struct chunk_header *header, struct bytes chunk,
-                    struct timer_times *added, bool *is_of_timers_out)
+                    struct timer_times *added, bool *is_unlisted_out)
 {
     struct buffer scratch = {0};
     struct bytes body = {0};
-    int err = is_system_chunk_of_series(header) ? chunk_body(header, chunk, &scratch, &body) : 0;
-    if (err == 0) {
+    int err = header->flags & CHUNK_HAS_SYSTEM ? chunk_body(header, chunk, &scratch, &body) : 0;
+    if (err == 0 && is_system_chunk_of_series(header)) {
         put_entries(batch, header, body, added);
     }
-    if (is_of_timers_out) {
-        *is_of_timers_out = err == 0 && chunk_is_of_timers(header, body);
+    if (is_unlisted_out) {
+        *is_unlisted_out = err == 0 && chunk_is_unlisted(header, body);
     }
     buffer_deinit(&scratch);
     return err;

@@ -32,14 +32,14 @@ static inline void timer_times_lower(struct timer_times *times, enum timer_list 
 // The note may go when every member holds a position with this due time.
 uint64_t timer_note_kept_until_ms(const struct timer_note *note);
 
-// Whether the body is that of a slot's system chunk with records of timers, or their stubs. A start
-// needs nothing from such a chunk, because its other events are removals.
-bool chunk_is_of_timers(const struct chunk_header *header, struct bytes body);
+// Whether the body is that of a system chunk with records of timers, their stubs, or events of
+// MQTT's folders. A start needs nothing from such a chunk, because its other events are removals.
+bool chunk_is_unlisted(const struct chunk_header *header, struct bytes body);
 
 // Puts the entries of a verified chunk into the batch, and lowers `added` to their times. Sets
-// *is_of_timers_out, unless that is NULL. ERR_CORRUPT, ERR_MEMORY.
+// *is_unlisted_out, unless that is NULL. ERR_CORRUPT, ERR_MEMORY.
 int timer_lists_add(struct disk_batch *batch, const struct chunk_header *header, struct bytes chunk,
-                    struct timer_times *added, bool *is_of_timers_out) MUST_CHECK;
+                    struct timer_times *added, bool *is_unlisted_out) MUST_CHECK;
 
 // Finds whether the log has timers or notes. ERR_*.
 int timer_lists_have_entries(struct disk *log, bool *have_out) MUST_CHECK;

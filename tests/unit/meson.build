@@ -144,6 +144,7 @@ unit_tests += {
       'session/service_interleaving',
       'session/service_gone',
       'session/service_live',
+      'session/service_mqtt',
       'session/service_numbers',
       'session/service_places',
       'session/service_produce',

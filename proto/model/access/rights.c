@@ -316,9 +316,11 @@ uint32_t rights_to_filter(const struct rights_list *list,
     return count;
 }
 
-// Whether all names that begin with the prefix, or the one that is it, are covered.
+// Whether all names that begin with the prefix, or the one that is it, are covered. The rights to
+// a retained copy are those to its topic.
 static bool covers_prefix(const struct rights_list *list, struct bytes prefix, bool is_exact)
 {
+    prefix = namespace_without_retained(prefix);
     if (namespace_is_system(prefix)) {
         return false;
     }

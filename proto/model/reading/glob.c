@@ -290,9 +290,10 @@ static bool means_everything(struct bytes pattern)
 // Returns the lowest rule under which the parsed pattern matches the same names.
 static enum dot_rule simplest_rule(const struct glob *glob, enum dot_rule dots)
 {
-    if (glob->is_exact || glob->is_everything || glob->is_system ||
+    bool is_of_topics = namespace_is_retained(bytes_of(glob->literals, glob->prefix_length));
+    if (glob->is_exact || glob->is_everything || (glob->is_system && !is_of_topics) ||
         link_folder_has(glob->literals, glob->prefix_length)) {
-        return DOTS_SKIPPED; // no name of the system has a component with a leading dot
+        return DOTS_SKIPPED; // no other name of the system has a component with a leading dot
     }
     bool spares_links = glob_prefix_allows_links(glob) && glob->prefix_length < strlen(LINK_FOLDER);
     return dots == DOTS_MATCHED_BUT_LINKS && !spares_links ? DOTS_MATCHED : dots;
@@ -556,10 +557,15 @@ static bool end_may_match(const struct glob *glob, struct bytes name)
             token_take(glob, token, name, name.length - token->length) > 0);
 }
 
+static bool may_match_system(const struct glob *glob, struct bytes name)
+{
+    return glob->is_system && (glob->is_exact || !namespace_is_hidden(name) ||
+                               namespace_is_session(bytes_of(glob->literals, glob->prefix_length)));
+}
+
 bool glob_matches(const struct glob *glob, struct bytes name)
 {
-    if (namespace_is_system(name) &&
-        (!glob->is_system || (!glob->is_exact && namespace_is_hidden(name)))) {
+    if (namespace_is_system(name) && !may_match_system(glob, name)) {
         return false;
     }
     if (glob->is_everything) {

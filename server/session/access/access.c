@@ -423,10 +423,19 @@ const struct denial *access_refuses(const struct session *session, const struct 
     return is_allowed ? NULL : &NEEDS_ADMINISTRATOR;
 }
 
+// The MQTT front end reads records for its own use, and never sends them to its client.
+static bool may_read_records(const struct session *session)
+{
+    return session->is_inside || (session->protocol == PROTOCOL_MQTT && !session->denied);
+}
+
 bool access_shows(const struct session *session, const struct event *event)
 {
     const struct rights *rights = session->rights;
-    if ((session->derived && namespace_is_system(event->name)) ||
+    if (namespace_is_session(event->name)) {
+        return may_read_records(session);
+    }
+    if ((session->derived && namespace_is_system(namespace_without_retained(event->name))) ||
         (rights && namespace_is_imports(event->name))) {
         return false;
     }
@@ -446,8 +455,11 @@ static bool covers(const struct session *session, const struct filter *filter,
     bool is_exact;
     struct bytes prefix = glob_prefix(glob, &is_exact);
     const struct rights_list *within = filter_within(filter);
+    if (namespace_is_session(prefix)) {
+        return may_read_records(session);
+    }
     if ((is_exact && namespace_is_hidden(prefix)) || namespace_is_timer(prefix) ||
-        (session->derived && namespace_is_system(prefix))) {
+        (session->derived && namespace_is_system(namespace_without_retained(prefix)))) {
         return false;
     }
     if (!session->rights) {
@@ -481,9 +493,10 @@ static int refuse_filter(const struct session *session, struct reason *reason)
 {
     struct buffer names = {0};
     if (!session->rights) {
-        return reason_set(reason, ERR_DENIED,
-                          "events of " ACCESS_NAMESPACE " are for members only: use weir access. "
-                          "So are the records of timers: use weir timers");
+        return reason_set(
+            reason, ERR_DENIED,
+            "events of " ACCESS_NAMESPACE " are for members only: use weir access. "
+            "So are the records of timers and of MQTT sessions: use weir timers or weir clients");
     }
     int err = access_append_entries(session, ", ", &names);
     bool is_short = err == 0 && names.length > 0 && names.length <= REASON_LENGTH_MAX / 2;

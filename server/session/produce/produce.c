@@ -23,10 +23,12 @@
 
 // Copies the events run by run. A run that will be a chunk of its own is compressed instead, here,
 // because the commit is one thread for all loops. Returns how many bytes they take.
-static size_t copy_runs(struct service *service, struct append_run *runs, uint32_t count,
+static size_t copy_runs(struct service *service, const struct produce_draft *draft,
                         const uint8_t *events, uint8_t *out)
 {
-    bool may_compress = service->compress_state && service->node->compress;
+    struct append_run *runs = service->runs;
+    const uint32_t count = draft->runs_count;
+    bool may_compress = service->compress_state && service->node->compress && !draft->has_mqtt;
     size_t length = 0;
     for (uint32_t i = 0; i < count; i++) {
         struct append_run *run = &runs[i];
@@ -81,7 +83,7 @@ static struct produce *produce_new(struct session *session, const struct request
     }
     uint8_t *runs = (uint8_t *)(produce + 1);
     uint8_t *bytes = runs + runs_length;
-    size_t length = copy_runs(service, service->runs, runs_count, events.data, bytes);
+    size_t length = copy_runs(service, draft, events.data, bytes);
     memcpy(runs, service->runs, runs_length);
     *produce = (struct produce){
         .append =
@@ -99,6 +101,7 @@ static struct produce *produce_new(struct session *session, const struct request
                     session->is_unpipelined ? NULL : &session->is_pipeline_refused,
                 .is_patient = request->produce.is_patient,
                 .has_ttl = draft->has_ttl,
+                .has_mqtt = draft->has_mqtt,
                 .owner = APPEND_OF_PRODUCE,
             },
         .queued =
@@ -223,6 +226,7 @@ void produce_submit(struct session *session, const struct request *request)
         .count = request->produce.events_count,
         .data_bytes_max = service->node->data_bytes_max,
         .rights = session->rights,
+        .is_of_mqtt = session->protocol == PROTOCOL_MQTT && request->produce.local_key.length == 0,
     };
     struct produce_draft draft;
     struct reason reason;

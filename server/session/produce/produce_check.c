@@ -8,6 +8,7 @@
 #include "proto/model/access/rights.h"
 #include "proto/model/events/event.h"
 #include "proto/model/events/namespace.h"
+#include "proto/model/mqtt/session_record.h"
 #include "proto/model/numbered/step.h"
 #include "proto/model/removal/ttl.h"
 #include "server/session/node.h"
@@ -82,6 +83,44 @@ static int note_ttl(const struct rights *rights, const struct event *event,
     return 0;
 }
 
+// Validates an event of MQTT's folders as if it had an ordinary name.
+static enum wire_error check_mqtt_event(const struct service *service, struct event event,
+                                        struct reason *reason)
+{
+    uint64_t data_bytes_max = service->node->data_bytes_max;
+    if (identity_format(node_identity(service->node)) < FORMAT_MQTT) {
+        reason_set(reason, 0,
+                   "MQTT needs format %d. Once all members run this version: weir cluster upgrade",
+                   FORMAT_MQTT);
+        return WIRE_NEEDS_UPGRADE;
+    }
+    if (namespace_validate(event.name, reason)) {
+        return WIRE_INVALID_NAMESPACE;
+    }
+    if (namespace_is_session(event.name)) {
+        event.name = bytes_of_text("/");
+        data_bytes_max += SESSION_RECORD_BYTES_MAX;
+        data_bytes_max =
+            data_bytes_max < EVENT_DATA_BYTES_CEILING ? data_bytes_max : EVENT_DATA_BYTES_CEILING;
+    } else {
+        event.name = namespace_without_retained(event.name);
+    }
+    int err = event_validate(&event, data_bytes_max, false, reason);
+    return err ? refusal(&event, err) : 0;
+}
+
+// Returns 0 for an event that the input may have although event_validate has refused it with `err`.
+static enum wire_error judge_refused(const struct service *service,
+                                     const struct produce_input *input, const struct event *event,
+                                     int err, struct produce_draft *draft, struct reason *reason)
+{
+    if (!input->is_of_mqtt || !namespace_is_of_mqtt(event->name)) {
+        return refusal(event, err);
+    }
+    draft->has_mqtt = true;
+    return check_mqtt_event(service, *event, reason);
+}
+
 // Walks all events and cuts them into service->runs. Inlined twice, so that it costs nothing to
 // have all rights: `rights` is NULL then.
 static inline __attribute__((always_inline)) enum wire_error
@@ -104,10 +143,11 @@ events_walk(struct service *service, const struct produce_input *input, const st
             return WIRE_INVALID_EVENT;
         }
         int err = event_validate(&event, data_bytes_max, false, &why);
-        if (err) {
-            return refuse_event(refusal(&event, err), i, count, &why, reason);
+        enum wire_error error = err ? judge_refused(service, input, &event, err, draft, &why) : 0;
+        if (error) {
+            return refuse_event(error, i, count, &why, reason);
         }
-        if (rights && !bytes_equal(event.name, allowed)) {
+        if (rights && !bytes_equal(event.name, allowed) && !namespace_is_session(event.name)) {
             if (!rights_cover_name(&rights->produce, event.name)) {
                 reason_set(
                     reason, 0,
@@ -120,7 +160,7 @@ events_walk(struct service *service, const struct produce_input *input, const st
         }
         if (event.attributes.length > 0) {
             note_parent(service, &event, draft);
-            if (note_ttl(rights, &event, draft, &why)) {
+            if (note_ttl(input->is_of_mqtt ? NULL : rights, &event, draft, &why)) {
                 return refuse_event(WIRE_DENIED, i, count, &why, reason);
             }
         }

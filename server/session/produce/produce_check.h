@@ -14,6 +14,7 @@ struct produce_draft {
     bool has_parents;    // some that are not here; in service->parents
     bool has_orphans;    // parents that cannot be awaited
     bool has_ttl;        // some events have a time to live
+    bool has_mqtt;       // some events are in the folders of MQTT
     bool may_be_mixed;   // some namespaces may have numbered events
     bool is_system;      // the event is an import record
     struct bytes name;   // of a numbered produce or a transaction: of its first event, if any
@@ -29,6 +30,7 @@ struct produce_input {
     struct bytes steps; // of a numbered produce
     uint64_t data_bytes_max;
     const struct rights *rights; // NULL: all
+    bool is_of_mqtt; // it may use the folders of MQTT, and needs no right for a time to live
 };
 
 // Checks the limits, every event and the rights, and cuts the events into runs. Returns 0, or the
