@@ -164,6 +164,7 @@ storage_sources = files(
   'removal/sweep_compaction.c',
   'removal/sweep_edit.c',
   'removal/sweep_ledger.c',
+  'removal/sweep_mqtt.c',
   'removal/sweep_revisits.c',
   'removal/sweep_round.c',
   'removal/sweep_search.c',

@@ -227,7 +227,8 @@ static bool may_overlap(const struct glob *a, const struct glob *b)
     struct bytes first = glob_prefix(a, &is_exact);
     struct bytes second = glob_prefix(b, &is_exact);
     size_t length = first.length < second.length ? first.length : second.length;
-    return length == 0 || memcmp(first.data, second.data, length) == 0;
+    return namespace_is_system(first) == namespace_is_system(second) &&
+           (length == 0 || memcmp(first.data, second.data, length) == 0);
 }
 
 void enforcement_note_removal(struct enforcement *enforcement, const struct removal *removal,

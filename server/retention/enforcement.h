@@ -79,6 +79,7 @@ struct enforcement {
     struct policy policy;
     struct glob *glob;
     bool is_dry_run;
+    bool is_built_in;            // for a folder of MQTT (mqtt_folders.h)
     struct event_id id;          // of the policy's event
     uint64_t round;              // the keeper's, in which the last pass ended
     bool is_behind;              // the running pass leaves work for later ones

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 
 #include "proto/base/planted.h"
+#include "server/retention/mqtt_folders.h"
 #include "server/retention/retention_state.h"
 #include "server/session/node.h"
 #include "storage/removal/expired.h"
@@ -149,10 +150,13 @@ static enum duty_outcome begin_pass(struct retention *retention)
     return err ? finish_pass(retention, err) : read_on(retention);
 }
 
-static int write_folder(const struct expired_folder *folder, struct event_writer *writer,
-                        bool is_summary)
+static int write_folder(const struct retention *retention, const struct expired_folder *folder,
+                        struct event_writer *writer, bool is_summary)
 {
     const struct removal *removal = is_summary ? &folder->summary : &folder->removal;
+    if (namespace_is_of_mqtt(removal->names.text)) {
+        return mqtt_folders_expire(retention, removal, writer);
+    }
     return removal->due_ms != 0 ? event_writer_add_removal(writer, removal) : 0;
 }
 
@@ -176,8 +180,8 @@ enum duty_outcome expiry_step(struct retention *retention, struct event_writer *
         if (event_writer_is_full(writer)) {
             return DUTY_GOES_ON;
         }
-        int err =
-            write_folder(&pass->expired.folders[pass->written / 2], writer, pass->written % 2);
+        int err = write_folder(retention, &pass->expired.folders[pass->written / 2], writer,
+                               pass->written % 2);
         if (err) {
             return finish_pass(retention, err);
         }

@@ -24,7 +24,7 @@ enum {
 
 static bool has_policies(const struct retention *retention)
 {
-    return retention->policies.count > 0;
+    return !list_is_empty(&retention->enforcements);
 }
 
 static bool has_age_policy(const struct retention *retention)
@@ -244,7 +244,7 @@ static void step_duties(struct retention *retention)
             continue;
         }
         keeper->counting_end = instant_add(retention->service->now, keeper->counting_left);
-        if (duty->counts_unfinished && keeper->current) {
+        if (duty->counts_unfinished && keeper->current && !keeper->current->is_built_in) {
             keeper->unfinished = unfinished_new(retention, buffer_bytes(&keeper->writer.events),
                                                 &keeper->current->removed, keeper->counting_end);
         }

@@ -2,10 +2,12 @@
 // takes that event and all before it.
 
 #include "server/retention/enforcement.h"
+#include "server/retention/mqtt_folders.h"
 #include "server/retention/retention_state.h"
 
 enum {
-    TABLES_BYTES_MAX = 32 * MIB, // of all policies together, and of each dry run
+    TABLES_BYTES_MAX =
+        32 * MIB, // of all policies together, of each dry run and of each built-in one
     REMOVALS_PER_LIMIT = 100,
 };
 
@@ -35,8 +37,10 @@ static bool shrink_table(struct enforcement *enforcement)
     size_t tables = 0;
     LIST_FOR_EACH(&enforcement->retention->enforcements, link)
     {
-        tables += container_of(link, struct enforcement, link)->policy.last != 0;
+        const struct enforcement *other = container_of(link, struct enforcement, link);
+        tables += other->policy.last != 0 && !other->is_built_in;
     }
+    tables = enforcement->is_built_in ? 1 : tables;
     assert(tables > 0);
     return newest_events_shrink(&enforcement->last.table, TABLES_BYTES_MAX / tables);
 }
@@ -128,6 +132,13 @@ static int begin_reload(struct enforcement *enforcement, struct newest_entry *en
     return tally_scan_begin(&enforcement->scan, &names, true, &last->reloaded, &last->followed);
 }
 
+static bool is_to_cut(const struct enforcement *enforcement, const struct newest_entry *entry)
+{
+    return newest_entry_is_over(&enforcement->last.table, entry) &&
+           (!enforcement->is_built_in ||
+            mqtt_folders_may_trim(enforcement->retention, newest_entry_newest(entry)));
+}
+
 static int remove_due(struct enforcement *enforcement, struct event_writer *writer)
 {
     struct last_limit *last = &enforcement->last;
@@ -144,8 +155,7 @@ static int remove_due(struct enforcement *enforcement, struct event_writer *writ
         if (entry->is_partial) {
             result = begin_reload(enforcement, entry);
         } else {
-            result =
-                newest_entry_is_over(&last->table, entry) ? add_removal(last, entry, writer) : 0;
+            result = is_to_cut(enforcement, entry) ? add_removal(last, entry, writer) : 0;
             last_wave_advance(enforcement);
         }
         if (result != 0) {

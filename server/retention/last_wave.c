@@ -19,7 +19,16 @@ enum {
     REST_MS_MAX = 10000,
 };
 
-// The keepers of all members rest after a wave, whichever of them wrote it.
+static void lengthen_rest(struct last_limit *last, struct instant now)
+{
+    struct instant from = instant_reached(last->rest_until, now) ? now : last->rest_until;
+    struct duration rest = {duration_ms(1000).ns / REMOVALS_PER_SECOND};
+    last->rest_until =
+        instant_earlier(instant_add(from, rest), instant_add(now, duration_ms(REST_MS_MAX)));
+}
+
+// The keepers of all members rest after a wave, whichever of them wrote it. In MQTT's folders no
+// member does another's work, so each rests only after its own waves.
 void last_limit_note_removal(struct enforcement *enforcement, const struct removal *removal,
                              const struct glob *glob)
 {
@@ -29,10 +38,9 @@ void last_limit_note_removal(struct enforcement *enforcement, const struct remov
     if (glob || removal->is_erasure || removal->due_ms != 0 || removal->trimmed.length > 0) {
         return;
     }
-    struct instant from = instant_reached(last->rest_until, now) ? now : last->rest_until;
-    struct duration rest = {duration_ms(1000).ns / REMOVALS_PER_SECOND};
-    last->rest_until =
-        instant_earlier(instant_add(from, rest), instant_add(now, duration_ms(REST_MS_MAX)));
+    if (!enforcement->is_built_in) {
+        lengthen_rest(last, now);
+    }
     last->heard_at = now;
     last->heard_serial = store_port_gone_serial(enforcement->retention->service->port);
 }
@@ -90,6 +98,9 @@ int last_wave_plan(struct enforcement *enforcement)
 void last_wave_advance(struct enforcement *enforcement)
 {
     struct last_limit *last = &enforcement->last;
+    if (enforcement->is_built_in) {
+        lengthen_rest(last, enforcement->retention->service->now);
+    }
     newest_wave_advance(&last->wave, &last->table);
     if (last->wave.count == 0 && last->wave_bytes > enforcement->judged_bytes) {
         enforcement->judged_bytes = last->wave_bytes;

@@ -120,6 +120,12 @@ struct event_id newest_entry_oldest(const struct newest_entry *entry)
     return id_of(&entry->events[entry->start]);
 }
 
+struct event_id newest_entry_newest(const struct newest_entry *entry)
+{
+    assert(entry->count > 0);
+    return id_of(&entry->events[entry->start + entry->count - 1]);
+}
+
 // --- Adding --------------------------------------------------------------------------------------
 
 static int make_room(struct newest_events *table, struct newest_entry *entry)

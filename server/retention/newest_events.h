@@ -75,8 +75,9 @@ void newest_entry_clear(struct newest_entry *entry);
 // Whether the array is full, and enough events are in excess.
 bool newest_entry_is_over(const struct newest_events *table, const struct newest_entry *entry);
 
-// Returns the id of the oldest event in the array, which must not be empty.
+// Return the id of the oldest or newest event in the array, which must not be empty.
 struct event_id newest_entry_oldest(const struct newest_entry *entry);
+struct event_id newest_entry_newest(const struct newest_entry *entry);
 
 // Fills an empty wave with the entries that have been due longest. ERR_MEMORY.
 int newest_wave_begin(struct newest_wave *wave, const struct newest_events *table,

@@ -186,7 +186,7 @@ int policies_take_removal(struct retention *retention, struct bytes data)
     struct removal removal;
     struct glob *glob = NULL;
     struct reason ignored;
-    if (retention->policies.count == 0) {
+    if (list_is_empty(&retention->enforcements)) {
         return 0;
     }
     int err = removal_decode(data, &removal);
@@ -272,7 +272,8 @@ bool policies_are_known(const struct retention *retention)
 
 bool policies_is_paused(const struct retention *retention, const struct enforcement *enforcement)
 {
-    return event_id_compare(enforcement->id, retention->policies.doubted) < 0;
+    return !enforcement->is_built_in &&
+           event_id_compare(enforcement->id, retention->policies.doubted) < 0;
 }
 
 void policies_raise_alarm(const struct retention *retention, struct alarm_set *set)

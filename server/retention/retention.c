@@ -5,6 +5,7 @@
 #include "proto/model/removal/policy.h"
 #include "proto/model/subscriptions/subscription_event.h"
 #include "server/durable/progress.h"
+#include "server/retention/mqtt_folders.h"
 #include "server/retention/retention_state.h"
 
 static uint64_t correct_timestamp(void *context, struct event_id id, uint64_t timestamp_ms)
@@ -53,6 +54,7 @@ void retention_free(struct retention *retention)
     assert(retention->removes_count == 0 && list_is_empty(&retention->policy_requests));
     assert(list_is_empty(&retention->erases) && list_is_empty(&retention->unparks));
     policies_deinit(retention);
+    mqtt_folders_deinit(retention);
     done_histories_deinit(retention);
     keeper_deinit(retention);
     parked_copies_deinit(retention);
@@ -138,6 +140,7 @@ void retention_turn(struct retention *retention, bool is_repairing)
     transient_watch_turn(retention);
     policy_requests_turn(retention);
     done_histories_turn(retention);
+    mqtt_folders_turn(retention);
     keeper_turn(retention);
     pacer_turn(retention);
 }

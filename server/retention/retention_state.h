@@ -18,6 +18,7 @@ struct unfinished;
 
 enum {
     POLICIES_MAX = 64,
+    MQTT_FOLDERS_COUNT = 2,
     PACER_MARKS_MAX = 32,
     LINK_CLOCKS_MAX = 2 * LINKS_MAX,
     CLOCK_JITTER_MS = 1000, // a late heartbeat can set the keeper's time back by about this much
@@ -206,8 +207,9 @@ struct retention {
     struct superseded superseded;
     struct policies policies;
     struct unlogged_policies unlogged;
-    struct list_node enforcements;    // one for each policy in force
-    struct list_node policy_requests; // under way
+    struct list_node enforcements;                        // one for each policy in force
+    struct list_node policy_requests;                     // under way
+    struct enforcement *mqtt_folders[MQTT_FOLDERS_COUNT]; // also in that list; NULL until needed
     struct done_histories done_histories;
     struct keeper keeper;
     struct pacer pacer;

@@ -1,5 +1,5 @@
-// Lets the sweep drop the superseded events of durable subscriptions (sweep_checkpoints.c), and the
-// records of timers that have ended (sweep_timers.c).
+// Lets the sweep drop the superseded events of durable subscriptions (sweep_checkpoints.c), the
+// records of timers that have ended (sweep_timers.c), and MQTT's last removals (sweep_mqtt.c).
 //
 // A reset or deletion counts only if it lies before its actor's seal, and not on a forked branch.
 // Both are certain once every member holds it and none has found a fork. So the store is told which
@@ -12,6 +12,7 @@
 #include "proto/model/cluster/format.h"
 #include "proto/model/subscriptions/subscription_event.h"
 #include "server/retention/retention_state.h"
+#include "storage/mqtt_use.h"
 
 enum {
     EVENTS_BEFORE_SWEEP = 1024,
@@ -121,7 +122,8 @@ void superseded_turn(struct retention *retention)
     struct service *service = retention->service;
     struct version_vector held = {0};
     struct reason ignored;
-    if ((superseded->events_count == 0 && !store_has_timers(service->node->store)) ||
+    struct store *store = service->node->store;
+    if ((superseded->events_count == 0 && !store_has_timers(store) && !store_has_mqtt(store)) ||
         !instant_reached(superseded->next_look, service->now)) {
         return;
     }

@@ -91,6 +91,9 @@ static int list_chunk(struct store *store, const struct chunk_header *header, st
         if (err) {
             return err;
         }
+        if (is_unlisted && header->actor < SERIES_ACTOR_MIN) {
+            sweep_note_mqtt(store, batch);
+        }
         if (is_unlisted) {
             removal_chunks_add_timers(batch, header, &store->commit->totals);
         } else {

@@ -24,6 +24,9 @@ int sweep_open(struct store *store)
     if (err == 0) {
         err = sweep_timers_open(store);
     }
+    if (err == 0) {
+        err = sweep_mqtt_open(store);
+    }
     return err ? err : sweep_ledger_load(store->log, &sweep->ledger);
 }
 
@@ -89,7 +92,8 @@ static bool run_task(struct store *store, int (*task)(struct store *store))
 bool store_step_sweep(struct store *store, uint64_t now_ms)
 {
     static int (*const TASKS[])(struct store *) = {sweep_step_round, sweep_step_revisits,
-                                                   sweep_step_checkpoints, sweep_step_timers};
+                                                   sweep_step_checkpoints, sweep_step_timers,
+                                                   sweep_step_mqtt};
     const unsigned count = sizeof TASKS / sizeof TASKS[0];
     struct sweep *sweep = store->sweep;
     if (!may_sweep(store)) {

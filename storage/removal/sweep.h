@@ -23,6 +23,9 @@ void sweep_note_chunk(struct store *store, struct disk_batch *batch,
 void sweep_note_write(struct store *store, const struct append *appends);
 void sweep_note_publish(struct store *store, bool has_thin_chunk, bool is_urgent);
 
+// The commit calls this for each new chunk of MQTT's folders.
+void sweep_note_mqtt(struct store *store, struct disk_batch *batch);
+
 // The commit calls this for each verified chunk that it writes, as timer_lists_add.
 int sweep_list_timers(struct store *store, struct disk_batch *batch,
                       const struct chunk_header *header, struct bytes chunk,

@@ -237,6 +237,13 @@ struct sweep_timers {
     uint64_t compacted_erasures; // passing_erasures at the last job that ran despite damage
 };
 
+// The walk of sweep_mqtt.c.
+struct sweep_mqtt {
+    atomic_bool has_any;
+    uint64_t serial; // it has passed the removals up to this one
+    uint64_t next_pass_ms;
+};
+
 // No event of a namespace below this number needs a stub for its number, or ends such a stub.
 struct sweep_version {
     uint64_t hash; // of the name and the series
@@ -251,6 +258,7 @@ struct sweep {
     struct sweep_job job;
     struct sweep_checkpoints checkpoints;
     struct sweep_timers timers;
+    struct sweep_mqtt mqtt;
     bool is_revisiting;
     struct due_entry revisited; // the last entry that the running walk of DUE_REVISIT has taken
     uint64_t revisit_ms;        // no other entry is due earlier
@@ -403,6 +411,11 @@ int sweep_timers_note_erasure(struct sweep_timers *timers,
 bool sweep_timers_delay_erasure(struct store *store);
 // 0, SWEEP_AGAIN, SWEEP_IDLE while the index lags or a damaged chunk awaits its repair, ERR_*.
 int sweep_timers_step_for_erasure(struct store *store) MUST_CHECK;
+
+// --- sweep_mqtt.c ---
+
+int sweep_mqtt_open(struct store *store) MUST_CHECK; // ERR_*
+int sweep_step_mqtt(struct store *store) MUST_CHECK;
 
 // --- sweep_ledger.c ---
 

@@ -35,11 +35,12 @@ static bool is_removable(struct bytes name)
            namespace_is_imports(name);
 }
 
-// Only `weir rm` of a target writes such a removal. No client may name it, and no pattern takes a
-// timer.
-static bool is_of_timers(const struct removal *removal)
+// Only the node writes the removals of timers and of MQTT's folders. No client may name these
+// events, and no pattern takes them.
+static bool is_internal(const struct removal *removal)
 {
-    return removal->names.is_exact && namespace_is_timer(removal->names.text);
+    return removal->names.is_exact &&
+           (namespace_is_timer(removal->names.text) || namespace_is_of_mqtt(removal->names.text));
 }
 
 int removal_names_check(const struct filter_entry *names, struct reason *reason)
@@ -127,8 +128,8 @@ int removal_decode(struct bytes data, struct removal *removal_out)
         return ERR_INVALID;
     }
     struct reason ignored;
-    int err = is_of_timers(&removal) ? namespace_validate(removal.names.text, &ignored)
-                                     : removal_names_check(&removal.names, &ignored);
+    int err = is_internal(&removal) ? namespace_validate(removal.names.text, &ignored)
+                                    : removal_names_check(&removal.names, &ignored);
     if (err) {
         return err == ERR_MEMORY ? err : ERR_INVALID;
     }
@@ -182,7 +183,7 @@ uint64_t removal_positions(const struct removal *removal, struct event_id first,
 bool removal_matches_name(const struct removal *removal, const struct glob *glob, struct bytes name)
 {
     assert((glob == NULL) == removal->names.is_exact);
-    if (!is_removable(name) && !is_of_timers(removal)) {
+    if (!is_removable(name) && !is_internal(removal)) {
         return false;
     }
     return glob ? glob_matches(glob, name) : bytes_equal(removal->names.text, name);
