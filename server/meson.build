@@ -234,6 +234,7 @@ node_sources = files(
   'retention/policies.c',
   'retention/policy_requests.c',
   'retention/remove.c',
+  'retention/remove_retained.c',
   'retention/remove_timers.c',
   'retention/remove_tree.c',
   'retention/repeated_seals.c',

@@ -124,9 +124,9 @@ static void check_events(struct erasing *erasing)
     }
 }
 
-// ERR_NOT_FOUND if the event is not a removal that erases, or not one of timers where that is
-// wanted. ERR_MEMORY.
-static int note_taken_events(struct erasing *erasing, struct bytes slices, bool wants_timers)
+// ERR_NOT_FOUND if the event is not a removal that erases, or if a further one is wanted and it
+// is not one of timers or retained copies. ERR_MEMORY.
+static int note_taken_events(struct erasing *erasing, struct bytes slices, bool is_further)
 {
     struct slice slice;
     struct event event;
@@ -141,14 +141,14 @@ static int note_taken_events(struct erasing *erasing, struct bytes slices, bool 
     if (err) {
         return err == ERR_MEMORY ? err : ERR_NOT_FOUND;
     }
-    bool is_wanted =
-        removal.is_erasure && (!wants_timers || namespace_is_timer(removal.names.text));
+    bool is_wanted = removal.is_erasure && (!is_further || namespace_is_timer(removal.names.text) ||
+                                            namespace_is_retained(removal.names.text));
     err = is_wanted ? removal_raise_bound(&removal, &erasing->taken) : ERR_NOT_FOUND;
     removal_deinit(&removal);
     return err;
 }
 
-// The removal of a namespace's timers follows that of its events (remove_timers.h).
+// The removals of a namespace's timers and retained copies follow that of its events.
 static void removal_found(struct retention_read *reading)
 {
     struct erasing *erasing = container_of(reading, struct erasing, reading);
@@ -165,7 +165,7 @@ static void removal_found(struct retention_read *reading)
     bool is_first = read->event.id.counter == erasing->call->request.erase.removal.counter;
     int err = read->result ? ERR_NOT_FOUND
                            : note_taken_events(erasing, block_bytes(read->block), !is_first);
-    if (err == 0 && is_first) {
+    if (err == 0) {
         block_unref(read->block);
         read->block = NULL;
         read->event.id.counter++;

@@ -9,6 +9,7 @@
 #include "proto/model/subscriptions/subscription_event.h"
 #include "server/retention/behind_seals.h"
 #include "server/retention/counted_events.h"
+#include "server/retention/remove_retained.h"
 #include "server/retention/remove_timers.h"
 #include "server/retention/retention_state.h"
 #include "storage/row_lookup.h"
@@ -42,6 +43,7 @@ struct removing {
     struct removal removal;
     struct removal behind_seals;
     struct timers_removal timers;
+    struct position retained;      // of the retained copies
     uint32_t seals_count;          // that the append repeats before the removal
     struct version_vector judged;  // by their timestamps: the next range begins after these events
     struct version_vector awaited; // by a removal by time: the events that linked members held
@@ -68,6 +70,7 @@ static void removing_free(struct removing *removing)
     removal_deinit(&removing->removal);
     removal_deinit(&removing->behind_seals);
     timers_removal_deinit(&removing->timers);
+    position_deinit(&removing->retained);
     version_vector_deinit(&removing->judged);
     version_vector_deinit(&removing->awaited);
     version_vector_deinit(&removing->passed);
@@ -119,20 +122,6 @@ static void fail_late(struct removing *removing, const char *what, const char *w
     refuse_request(removing, WIRE_INTERNAL, text.text);
 }
 
-static int list_unreached(struct removing *removing)
-{
-    uint32_t next = 0;
-    uint16_t actor;
-    while ((actor = retention_next_unreached(removing->retention, &removing->spread, &next))) {
-        uint8_t bytes[2];
-        store_be16(bytes, actor);
-        if (buffer_append(&removing->call->rows, bytes_of(bytes, sizeof bytes))) {
-            return ERR_MEMORY;
-        }
-    }
-    return 0;
-}
-
 static void answer_written(struct removing *removing)
 {
     if (removing->role.is_partial) {
@@ -140,7 +129,8 @@ static void answer_written(struct removing *removing)
                        "only the older events that this node holds are removed: it lags behind a "
                        "member, or its disk is full. Run the command again when it has caught up, "
                        "or at another node");
-    } else if (list_unreached(removing)) {
+    } else if (retention_list_unreached(removing->retention, &removing->spread,
+                                        &removing->call->rows)) {
         fail_late(removing, "the members that lack the removal cannot be listed", "out of memory");
     } else {
         answer_request(removing);
@@ -294,12 +284,15 @@ static void removal_written(struct event_writer *writer, int err)
 static int add_events(struct removing *removing)
 {
     struct event_writer *writer = &removing->writer;
-    bool has_seals = position_spans_count(&removing->behind_seals.position) > 0;
-    int err = has_seals ? repeated_seals_add(removing->retention, writer) : 0;
+    const struct retention *retention = removing->retention;
+    const struct removal *sealed = &removing->behind_seals;
+    bool has_seals = position_spans_count(&sealed->position) > 0;
+    int err = has_seals ? repeated_seals_add(retention, writer) : 0;
     removing->seals_count = writer->count;
     err = err ? err : event_writer_add_removal(writer, &removing->removal);
     err = err ? err : timers_removal_write(&removing->timers, writer);
-    return err || !has_seals ? err : event_writer_add_removal(writer, &removing->behind_seals);
+    err = err ? err : retained_removal_write(&removing->retained, retention, sealed, writer);
+    return err || !has_seals ? err : event_writer_add_removal(writer, sealed);
 }
 
 static void write_removal(struct removing *removing)
@@ -390,6 +383,7 @@ static void event_found(struct retention_read *reading)
         (struct removal_count){.events = 1, .bytes = event.encoded.length};
     if (set_name(removing, event.name) ||
         counted_events_describe_one(&removing->counted, id, &removing->removal) ||
+        retained_removal_of_event(&removing->retained, removing->retention, &event, id) ||
         behind_seals_add_earlier_ids(&removing->behind_seals, removing->retention, &event)) {
         refuse_without_memory(removing);
     } else if (removal_names_check(&removing->removal.names, &why_not)) {
@@ -526,7 +520,8 @@ static void count_events(struct removing *removing)
         err = version_vector_set(&read->upper, entry->actor,
                                  entry->counter < last ? entry->counter : last);
     }
-    if (err) {
+    if (err || retained_removal_of_position(&removing->retained, removing->retention,
+                                            &removing->removal.position)) {
         refuse_without_memory(removing);
     } else {
         retention_read_step(removing->retention, &removing->reading);

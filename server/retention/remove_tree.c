@@ -39,7 +39,7 @@ struct tree_removal {
     struct version_vector awaited; // the events that linked members held at the start
     struct timer timer;            // is set while the listing may wait for them
     bool is_partial;               // some of them have not arrived in time
-    struct filter *below;          // matches the names below the root
+    struct filter *below;          // matches the names below the root, and their retained copies
     struct retention_read reading;
     struct timers_query timers;
     struct buffer names; // struct tree_name, sorted
@@ -176,6 +176,7 @@ void tree_removal_take_part(struct tree_removal *tree, struct call *part)
 static int add_name(struct tree_removal *tree, struct bytes name)
 {
     struct reason ignored;
+    name = namespace_without_retained(name);
     if (!filter_matches(tree->below, name) || namespace_validate(name, &ignored)) {
         return 0;
     }
@@ -371,8 +372,10 @@ static void list_when_caught_up(struct tree_removal *tree)
 static int make_filter(struct tree_removal *tree)
 {
     const struct bytes root = tree->call->request.remove.name;
-    uint8_t pattern[2 * NAMESPACE_BYTES_MAX + sizeof "/**"];
-    size_t length = 0;
+    uint8_t pattern[sizeof RETAINED_PREFIX + 2 * NAMESPACE_BYTES_MAX + sizeof "/**"] =
+        RETAINED_PREFIX;
+    const size_t start = strlen(RETAINED_PREFIX) - 1;
+    size_t length = start;
     assert(root.length <= NAMESPACE_BYTES_MAX);
     for (size_t i = 0; i < root.length; i++) {
         if (strchr("*?[\\", root.data[i])) {
@@ -381,9 +384,13 @@ static int make_filter(struct tree_removal *tree)
         pattern[length++] = root.data[i];
     }
     memcpy(pattern + length, "/**", sizeof "/**");
-    const struct bytes text = bytes_of(pattern, length + strlen("/**"));
-    const struct filter_entry with_dots[] = {{.text = text}, {.text = text, .is_exact = true}};
-    return filter_new(with_dots, 2, &tree->below, &tree->reason);
+    length += strlen("/**");
+    const struct bytes text = bytes_of(pattern + start, length - start);
+    const struct bytes copies = length <= PATTERN_BYTES_MAX ? bytes_of(pattern, length)
+                                                            : bytes_of_text(RETAINED_PREFIX "**");
+    const struct filter_entry with_dots[] = {
+        {.text = text}, {.text = text, .is_exact = true}, {.text = copies, .dots = DOTS_MATCHED}};
+    return filter_new(with_dots, 3, &tree->below, &tree->reason);
 }
 
 static void waited_enough(struct timer *timer)

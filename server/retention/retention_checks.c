@@ -203,3 +203,18 @@ enum wire_error retention_check_clock(uint64_t clock_ms, uint64_t members_ms,
                (clock_ms - members_ms) / 1000);
     return WIRE_INVALID_ARGUMENT;
 }
+
+int retention_list_unreached(const struct retention *retention, const struct spread *spread,
+                             struct buffer *out)
+{
+    uint32_t next = 0;
+    uint16_t actor;
+    while ((actor = retention_next_unreached(retention, spread, &next))) {
+        uint8_t bytes[2];
+        store_be16(bytes, actor);
+        if (buffer_append(out, bytes_of(bytes, sizeof bytes))) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
+}

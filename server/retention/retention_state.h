@@ -262,6 +262,10 @@ int retention_add_holders(const struct retention *retention, struct event_id id,
 uint16_t retention_next_unreached(const struct retention *retention, const struct spread *spread,
                                   uint32_t *next);
 
+// Appends the actors of all those members, big-endian. ERR_MEMORY.
+int retention_list_unreached(const struct retention *retention, const struct spread *spread,
+                             struct buffer *out) MUST_CHECK;
+
 // --- repeated_seals.c ----------------------------------------------------------------------------
 
 // Adds the forced seals that a member may lack, and that this node's strand lacks. ERR_MEMORY.

@@ -1,0 +1,22 @@
+// The part of `weir rm` that erases retained copies. Like that of timers, it is a further removal
+// in the same append. A copy is stored with its original, so no copy can appear after the removal.
+#pragma once
+
+#include "server/retention/event_writer.h"
+
+struct retention;
+
+// Sets `copies` to the position of the copies of the events in `originals`. That position must not
+// be narrowed yet, because a copy outlives its original. ERR_MEMORY.
+int retained_removal_of_position(struct position *copies, const struct retention *retention,
+                                 const struct position *originals) MUST_CHECK;
+
+// The same for one event. If it is retained, the older values of its topic go too. ERR_MEMORY.
+int retained_removal_of_event(struct position *copies, const struct retention *retention,
+                              const struct event *event, struct event_id id) MUST_CHECK;
+
+// Adds the removals to the writer, unless there can be no copies. `behind_seals` is that of the
+// originals, and has their name. ERR_MEMORY.
+int retained_removal_write(const struct position *copies, const struct retention *retention,
+                           const struct removal *behind_seals,
+                           struct event_writer *writer) MUST_CHECK;
