@@ -319,7 +319,7 @@ unit_tests += {
   },
   'server/retention': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['done_history', 'expiry', 'histogram', 'keeper', 'missing_changes', 'newest_events', 'pacer', 'parked', 'policies', 'slow_clock', 'superseded', 'timestamps'],
+    'names': ['done_history', 'expiry', 'histogram', 'keeper', 'missing_changes', 'mqtt_folders', 'newest_events', 'pacer', 'parked', 'policies', 'slow_clock', 'superseded', 'timestamps'],
     'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
   },
   'server/cluster/failing': {
