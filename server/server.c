@@ -75,7 +75,7 @@ struct server {
     struct resp_shared resp_shared;
     struct mqtt_settings mqtt;
     struct native_settings native;
-    struct net_frontend frontends[3];
+    struct net_frontend frontends[4];
     unsigned listeners_count;                     // without the own socket
     char own_socket[CONFIG_SOCKET_BYTES_MAX + 1]; // in the data directory; empty: none
     bool needs_own_socket;
@@ -187,6 +187,7 @@ static int open_net(struct server *server, struct reason *reason)
     server->frontends[0] = (struct net_frontend){&FRONTEND_HTTP, &server->http};
     server->frontends[1] = (struct net_frontend){&FRONTEND_RESP, &server->resp};
     server->frontends[2] = (struct net_frontend){&FRONTEND_NATIVE, &server->native};
+    server->frontends[3] = (struct net_frontend){&FRONTEND_MQTT, &server->mqtt};
     server->native.is_local_only = config->native == 0;
     server->native.pieces = piece_table_new(server->budget.connections_bytes / 2);
     if (server->native.pieces == NULL) {
@@ -523,6 +524,10 @@ static int open_parts(struct server *server, struct reason *reason)
     if (err == 0 && server->tls != NULL) {
         err = certificate_watch_open(server->tls, server->node, server->logger,
                                      &server->supervisor.certificate_watch, reason);
+    }
+    if (err == 0 && server->mqtt.openness != MQTT_OFF &&
+        FRONTEND_MQTT.start(server->services[0], &server->mqtt) != 0) {
+        return reason_set(reason, ERR_MEMORY, "out of memory");
     }
     return err == 0 ? start_threads(server, reason) : err;
 }

@@ -1,6 +1,7 @@
-// Recognises the protocol of a connection. HTTP begins with a letter, and the Redis protocol with
-// '*'. A frame is a length of four bytes and a msgpack array whose first element is the kind of the
-// message. A peer's first frame is a hello of peers; all other input goes to the native protocol.
+// Recognises the protocol of a connection. HTTP begins with a letter, the Redis protocol with '*',
+// and MQTT with 0x10. A frame is a length of four bytes and a msgpack array whose first element is
+// the kind of the message. A peer's first frame is a hello of peers; all other input goes to the
+// native protocol.
 
 #include <assert.h>
 #include <strings.h>
@@ -14,6 +15,7 @@ enum {
     FIXARRAY_MASK = 0xf0, // of msgpack's arrays of up to 15 elements
     FIXARRAY = 0x90,
     ARRAY_16 = 0xdc, // whose count is in two bytes behind it
+    MQTT_CONNECT = 0x10,
 };
 
 static_assert(FRONTEND_GREETING_BYTES == FRAME_HEADER_LENGTH + 4, "up to the kind in an array 16");
@@ -24,7 +26,8 @@ static bool begins_http(struct bytes first)
     return first.length > 0 && first.data[0] >= 'A' && first.data[0] <= 'Z';
 }
 
-static_assert(FRAME_BYTES_MAX < (size_t)'*' << 24, "no frame begins with '*' or a letter");
+static_assert(FRAME_BYTES_MAX < (size_t)MQTT_CONNECT << 24,
+              "no frame begins like another protocol");
 
 // Libraries begin with an array. People and health checks type a line, which the Redis front end
 // refuses in words that they can understand. No HTTP method begins like these commands.
@@ -46,6 +49,9 @@ const struct frontend_ops *frontend_choose(struct bytes first)
 {
     if (begins_resp(first)) {
         return &FRONTEND_RESP;
+    }
+    if (first.length > 0 && first.data[0] == MQTT_CONNECT) {
+        return &FRONTEND_MQTT;
     }
     if (begins_http(first)) {
         return &FRONTEND_HTTP;

@@ -26,6 +26,16 @@ void session_set_resident(struct session *session, void *owner)
     session_mark_ready(session);
 }
 
+int session_open_resident(struct service *service, void *owner, struct session **session_out)
+{
+    int err = session_open(service, owner, session_out);
+    if (err == 0) {
+        session_set_inside(*session_out);
+        session_set_resident(*session_out, owner);
+    }
+    return err;
+}
+
 void *service_take_resident_ready(struct service *service)
 {
     struct list_node *link = list_first(&service->ready_resident);

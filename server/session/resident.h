@@ -2,6 +2,8 @@
 // at most one. It runs in the loop's turns, with sessions that have no connection.
 #pragma once
 
+#include "proto/base/err.h"
+
 struct service;
 struct session;
 
@@ -16,6 +18,10 @@ struct resident *service_resident(const struct service *service); // NULL: none
 
 // From now on, service_take_resident_ready returns this owner, and the session has no place.
 void session_set_resident(struct session *session, void *owner);
+
+// Opens such a session with the node's own rights. ERR_MEMORY.
+int session_open_resident(struct service *service, void *owner,
+                          struct session **session_out) MUST_CHECK;
 
 // As service_take_ready, for those sessions.
 void *service_take_resident_ready(struct service *service);

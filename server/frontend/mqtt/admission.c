@@ -1,0 +1,210 @@
+#include "server/frontend/mqtt/admission.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <sys/param.h>
+
+#include "server/frontend/mqtt/delivery.h"
+#include "server/frontend/mqtt/login.h"
+#include "server/frontend/mqtt/publishing.h"
+#include "server/frontend/mqtt/records.h"
+#include "server/frontend/mqtt/subscribing.h"
+#include "server/session/member_clocks.h"
+#include "server/session/node_facts.h"
+
+enum {
+    ORPHANS_MAX = 65536, // of one loop; then it admits no client whose will could wait
+    HEAD_BYTES_MAX = ATTRIBUTES_BYTES_MAX + NAMESPACE_BYTES_MAX,
+};
+
+uint32_t admission_packet_bytes_max(const struct service *service)
+{
+    return (uint32_t)(service_data_bytes_max(service) + HEAD_BYTES_MAX);
+}
+
+static int take_identity(struct device *device, struct bytes client_id, const char *address)
+{
+    char assigned[32];
+    device->is_id_assigned = client_id.length == 0;
+    if (device->is_id_assigned) {
+        snprintf(assigned, sizeof assigned, "weir%016" PRIx64, device->records.nonce);
+        client_id = bytes_of_text(assigned);
+    }
+    struct session_login login;
+    if (login_of_session(device->session, &login) ||
+        device_set_identity(device, client_id, bytes_of_text(address), &login)) {
+        return ERR_MEMORY;
+    }
+    return session_key_init(&device->records.key, client_id);
+}
+
+static void take_will(struct device *device, const struct packet_connect *connect)
+{
+    struct mqtt_refusal refusal;
+    int count = publishing_translate(device, &connect->will, &device->will, &refusal);
+    if (count == ERR_INVALID) {
+        device_close(device, refusal.code, refusal.why.text);
+        return;
+    }
+    if (count < 0) {
+        device_close_for_memory(device);
+        return;
+    }
+    device->will_events = (uint32_t)count;
+    device->will_delay_s = connect->will_delay_s;
+    if (count > 0 && device->broker->orphans_count >= ORPHANS_MAX) {
+        device_close(device, CODE_BUSY,
+                     "too many wills wait at this node: use another node, or shorter delays");
+    }
+}
+
+void admission_take_connect(struct device *device, const struct packet_connect *connect,
+                            const char *address)
+{
+    assert(connect->client_id.length <= CLIENT_ID_BYTES_MAX);
+    device->connected_ms = service_wall_ms(device_service(device));
+    device->receive_max = connect->receive_max;
+    device->is_clean = connect->is_clean;
+    device->is_bridge = connect->is_bridge;
+    device->expiry_s = MIN(connect->session_expiry_s, SESSION_EXPIRY_S_MAX);
+    device->is_expiry_cut = device->expiry_s < connect->session_expiry_s;
+    // A late PUBACK for an earlier connection should not fit a delivery of this one.
+    device->filters.window.first_packet_id =
+        connect->is_clean ? 0 : (uint16_t)(device->records.nonce % UINT16_MAX);
+    if (take_identity(device, connect->client_id, address)) {
+        device_close_for_memory(device);
+        return;
+    }
+    if (connect->has_will) {
+        take_will(device, connect);
+    }
+    device->records.is_kept =
+        !device->is_id_assigned || device->will_events > 0 || device_is_persistent(device);
+}
+
+// --- The earlier connection --------------------------------------------------------------------
+
+// Returns the time by the clock of the record's writer.
+static uint64_t writer_now_ms(const struct device *device, const struct session_record *record)
+{
+    const struct service *service = device_service(device);
+    uint64_t stored_ms;
+    (void)member_clocks_translate(service, record->id.actor, record->timestamp_ms, &stored_ms);
+    uint64_t now_ms = service_wall_ms(service);
+    return record->timestamp_ms + (now_ms > stored_ms ? now_ms - stored_ms : 0);
+}
+
+static bool is_resumable(const struct device *device, const struct session_record *record)
+{
+    return session_record_is_resumable(record, writer_now_ms(device, record));
+}
+
+static bool is_in_use(const struct device *device, const struct session_record *record)
+{
+    return record && login_is_valid(device_service(device), &record->login) &&
+           (record->state == RECORD_CONNECTED || is_resumable(device, record));
+}
+
+// Returns the newest record that the client may continue, or NULL. Closes the device if the client
+// id is another login's. Two logins can have it after a partition; neither may replace the other's
+// record then.
+static const struct session_record *find_predecessor(struct device *device)
+{
+    const struct session_record *own = NULL;
+    const struct session_record *foreign = NULL;
+    for (const struct session_record *record = records_next_held(device, NULL); record;
+         record = records_next_held(device, record)) {
+        if (login_may_take_over(&device->login, &record->login)) {
+            own = own ? own : record;
+        } else if (!foreign && !(own && login_may_take_over(&own->login, &record->login))) {
+            foreign = record;
+        }
+    }
+    uint16_t actor = service_actor(device_service(device));
+    if (is_in_use(device, foreign) && (foreign->id.actor == actor || !is_in_use(device, own))) {
+        device_close(device, CODE_NOT_AUTHORIZED,
+                     "a token with other rights has a session with this client id: use another "
+                     "id, or ask an administrator to delete that session");
+    }
+    return own;
+}
+
+static bool is_will_due(const struct device *device, const struct session_record *earlier)
+{
+    bool is_delayed = earlier->state == RECORD_CONNECTED
+                          ? earlier->will_delay_s > 0
+                          : writer_now_ms(device, earlier) <
+                                earlier->ended_ms + (uint64_t)earlier->will_delay_s * 1000;
+    const struct service *service = device_service(device);
+    return earlier->will_events > 0 && !(is_delayed && device->has_session) &&
+           login_may_publish(service, &earlier->login, earlier->will) &&
+           (device->is_administrator || login_may_publish(service, &device->login, earlier->will));
+}
+
+// An outdated receipt could swallow a new message, so a node that may be behind trusts only its
+// own.
+static bool trusts_receipts(const struct device *device, const struct session_record *earlier)
+{
+    return earlier->id.actor == service_actor(device_service(device)) ||
+           !session_may_lack_events(device->session);
+}
+
+// The will is stored before the first record, so "offline" comes before the device's "online".
+static int succeed(struct device *device, const struct session_record *earlier)
+{
+    bool was_resumable = is_resumable(device, earlier);
+    device->has_session = was_resumable && !device->is_clean;
+    device->is_casual &= !was_resumable && earlier->will_events == 0;
+    if (is_will_due(device, earlier)) {
+        counter_add(&service_metrics(device_service(device))->mqtt_wills, 1);
+        if (publishing_add_events(&device->publishing, earlier->will, earlier->will_events)) {
+            return ERR_MEMORY;
+        }
+    }
+    return device->has_session && trusts_receipts(device, earlier)
+               ? receipts_inherit(&device->publishing.receipts, earlier->receipts)
+               : 0;
+}
+
+void admission_register(struct device *device)
+{
+    const struct session_record *earlier = find_predecessor(device);
+    if (device->state == DEVICE_CLOSING) {
+        return;
+    }
+    device->is_casual = !device_is_persistent(device) && device->will_events == 0;
+    if ((earlier && succeed(device, earlier)) || records_absorb(device, device->has_session)) {
+        device_close_for_memory(device);
+        return;
+    }
+    subscribing_check_rights(device);
+    if (subscribing_exceeds_budget(device)) {
+        device_close(device, CODE_BUSY,
+                     "this node has no memory for the session's filters: use another node, or "
+                     "raise max_memory_mb");
+        return;
+    }
+    device->state = DEVICE_REGISTERING;
+    device->records.need = RECORD_NEEDED;
+}
+
+void admission_welcome(struct device *device)
+{
+    const struct packet_connack connack = {
+        .has_session = device->has_session,
+        .assigned_id = device->is_id_assigned ? device->client_id : bytes_of(NULL, 0),
+        .has_session_expiry = device->is_expiry_cut,
+        .session_expiry_s = device->expiry_s,
+        .receive_max = RECEIVE_MAX,
+        .packet_bytes_max = admission_packet_bytes_max(device_service(device)),
+    };
+    if (delivery_begin(device)) {
+        device_close_for_memory(device);
+        return;
+    }
+    device->state = DEVICE_CONNECTED;
+    device->has_connack = true;
+    device_send_packets(
+        device, packet_append_connack(&device->broker->packets, &device->receiver, &connack));
+}

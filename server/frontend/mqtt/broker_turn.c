@@ -1,0 +1,311 @@
+#include "server/frontend/mqtt/broker_turn.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "proto/model/cluster/format.h"
+#include "server/frontend/mqtt/device_turn.h"
+#include "server/frontend/mqtt/records.h"
+#include "server/session/node_facts.h"
+#include "server/session/readiness.h"
+
+enum {
+    OWNERS_PER_TURN_MAX = 256,
+    RECORDS_PER_TURN_MAX = 4096,
+    RECOVERIES_PER_STEP = 128,
+    RECOVERY_STEP_MS = 20,
+    RETRY_MS = 250,
+};
+
+static void timer_expired(struct timer *timer)
+{
+    session_wake(container_of(timer, struct broker, timer)->session);
+}
+
+// Returns whether the time has come, and otherwise asks for a turn then.
+static bool is_time(struct broker *broker, struct instant at)
+{
+    if (instant_reached(at, service_now(broker->service))) {
+        return true;
+    }
+    if ((!timer_is_set(&broker->timer) || at.ns < broker->timer.at.ns) &&
+        timer_set(service_timers(broker->service), &broker->timer, at)) {
+        session_wake(broker->session);
+    }
+    return false;
+}
+
+static void postpone(struct broker *broker, struct instant *at, int64_t ms)
+{
+    *at = instant_add(service_now(broker->service), duration_ms(ms));
+    (void)is_time(broker, *at);
+}
+
+static struct request subscribe_to(struct broker *broker, struct bytes pattern)
+{
+    return (struct request){
+        .kind = REQUEST_SUBSCRIBE,
+        .id = ++broker->last_request,
+        .subscribe = {.entries = {{pattern, .dots = DOTS_MATCHED}}, .entries_count = 1},
+    };
+}
+
+// --- The watcher -------------------------------------------------------------------------------
+
+static int open_watcher(struct broker *broker)
+{
+    __attribute__((cleanup(buffer_deinit))) struct buffer cursor = {0};
+    if (version_vector_encode(&broker->watched, &cursor)) {
+        return ERR_MEMORY;
+    }
+    struct request request = subscribe_to(broker, bytes_of_text(SESSIONS_PREFIX "**"));
+    request.subscribe.start = START_AT_CURSOR;
+    request.subscribe.start_cursor = buffer_bytes(&cursor);
+    return reader_open(&broker->watcher, broker->session, &request);
+}
+
+static void show_record(struct broker *broker, const struct read_event *read)
+{
+    struct session_key key;
+    if (!session_key_of_name(read->event.name, &key)) {
+        return;
+    }
+    for (struct device *device = device_next_with_key(broker, NULL, &key); device;
+         device = device_next_with_key(broker, device, &key)) {
+        records_take(device, read);
+        if (!list_is_empty(&device->records.held)) {
+            device_wake(device);
+        }
+    }
+}
+
+static void watch(struct broker *broker)
+{
+    struct reader *watcher = &broker->watcher;
+    struct read_event read;
+    for (int i = 0; i < RECORDS_PER_TURN_MAX && reader_peek(watcher, &read); i++) {
+        show_record(broker, &read);
+        // Without memory, the next watcher shows the record again.
+        (void)!version_vector_raise(&broker->watched, read.id.actor, read.id.counter);
+        reader_pass(watcher, broker->session, &read);
+    }
+    if (broker->devices.count == 0) {
+        reader_close(watcher, broker->session);
+    } else if (watcher->block) {
+        session_wake(broker->session);
+    } else if (watcher->has_ended) {
+        reader_close(watcher, broker->session);
+        postpone(broker, &broker->watch_at, RETRY_MS);
+    } else if (!reader_is_open(watcher) && is_time(broker, broker->watch_at) &&
+               open_watcher(broker) != 0) {
+        postpone(broker, &broker->watch_at, RETRY_MS);
+    }
+}
+
+// --- The members -------------------------------------------------------------------------------
+
+// The devices go on after a failure too: a node serves them with the records that it has.
+static void end_await(struct broker *broker)
+{
+    broker->await_id = 0;
+    LIST_FOR_EACH(&broker->awaited, link)
+    {
+        list_remove(link);
+        device_wake(container_of(link, struct device, await_link));
+    }
+}
+
+static void await_members(struct broker *broker)
+{
+    if (broker->await_id != 0 || list_is_empty(&broker->waiting)) {
+        return;
+    }
+    list_append_all(&broker->awaited, &broker->waiting);
+    broker->await_id = ++broker->last_request;
+    if (session_await_members(broker->session, broker->await_id, WE_HOLD_THEIRS)) {
+        end_await(broker);
+    }
+}
+
+// --- Recovery ----------------------------------------------------------------------------------
+
+// ERR_MEMORY.
+static int recover_record(struct broker *broker, const struct read_event *read)
+{
+    struct session_record record;
+    if (read->id.counter > broker->recovery.until.counter ||
+        session_record_decode(&read->event, read->id, read->timestamp_ms, &record) ||
+        (record.state != RECORD_CONNECTED && record.will_events == 0)) {
+        return 0;
+    }
+    struct device *device = device_new(broker);
+    if (!device) {
+        return ERR_MEMORY;
+    }
+    device->recovered = read->id;
+    device->records.is_kept = true;
+    if (session_key_init(&device->records.key, record.client_id) ||
+        device_set_identity(device, record.client_id, record.address, &record.login) ||
+        broker_open_session(broker, device, &device->session)) {
+        device_free(device);
+        return ERR_MEMORY;
+    }
+    device_release(device);
+    device_start(device);
+    return 0;
+}
+
+static int open_recovery(struct broker *broker)
+{
+    char pattern[SESSION_NAME_BYTES_MAX];
+    snprintf(pattern, sizeof pattern, SESSIONS_PREFIX "*/%u", broker->recovery.until.actor);
+    struct request request = subscribe_to(broker, bytes_of_text(pattern));
+    request.subscribe.end = END_NOW;
+    request.subscribe.is_latest = true;
+    return reader_open(&broker->recovery.reader, broker->session, &request);
+}
+
+// The clients may have moved to other nodes, whose records this node should get first.
+static void recover(struct broker *broker)
+{
+    struct reader *reader = &broker->recovery.reader;
+    if (event_id_is_none(broker->recovery.until) || !is_time(broker, broker->recovery.at)) {
+        return;
+    }
+    if ((!reader_is_open(reader) && open_recovery(broker) != 0) ||
+        (reader->block && !service_has_heard_members(broker->service))) {
+        postpone(broker, &broker->recovery.at, RETRY_MS);
+        return;
+    }
+    const uint32_t orphans_max = broker->orphans_count + RECOVERIES_PER_STEP;
+    struct read_event read;
+    while (broker->orphans_count < orphans_max && reader_peek(reader, &read) &&
+           recover_record(broker, &read) == 0) {
+        reader_pass(reader, broker->session, &read);
+    }
+    if (reader->block) {
+        postpone(broker, &broker->recovery.at, RECOVERY_STEP_MS);
+    } else if (reader->has_ended) {
+        reader_close(reader, broker->session);
+        broker->recovery.until = (struct event_id){0};
+    }
+}
+
+// --- Turns -------------------------------------------------------------------------------------
+
+static void take_items(struct broker *broker)
+{
+    struct session_item item;
+    while (session_take(broker->session, &item)) {
+        const struct reply *head = &item.head;
+        if (head->id == broker->watcher.id) {
+            reader_take(&broker->watcher, &item);
+        } else if (head->id == broker->await_id) {
+            end_await(broker);
+        } else if (head->id == broker->recovery.reader.id && head->kind == REPLY_ERROR) {
+            reader_close(&broker->recovery.reader, broker->session);
+            postpone(broker, &broker->recovery.at, 20 * RETRY_MS);
+        } else if (head->id == broker->recovery.reader.id) {
+            reader_take(&broker->recovery.reader, &item);
+        }
+        block_unref(item.block);
+    }
+}
+
+static void serve_own(struct broker *broker)
+{
+    take_items(broker);
+    if (readiness_is_shutting_down(broker->service)) {
+        end_await(broker);
+        return;
+    }
+    recover(broker);
+    watch(broker);
+    await_members(broker);
+}
+
+// The records of a stopping node stay open, and its next run ends them.
+static void serve_orphan(struct broker *broker, struct device *device)
+{
+    if (!readiness_is_shutting_down(broker->service)) {
+        device_turn(device);
+    }
+    if (device->state == DEVICE_DONE || readiness_is_shutting_down(broker->service)) {
+        device_free(device);
+        if (broker->devices.count == 0 && reader_is_open(&broker->watcher)) {
+            session_wake(broker->session);
+        }
+    }
+}
+
+static void turn(struct resident *resident)
+{
+    struct broker *broker = container_of(resident, struct broker, resident);
+    void *owner;
+    for (int i = 0;
+         i < OWNERS_PER_TURN_MAX && (owner = service_take_resident_ready(broker->service)) != NULL;
+         i++) {
+        if (owner == broker) {
+            serve_own(broker);
+        } else {
+            serve_orphan(broker, owner);
+        }
+    }
+}
+
+static void free_broker(struct resident *resident)
+{
+    struct broker *broker = container_of(resident, struct broker, resident);
+    LIST_FOR_EACH(&broker->orphans, link)
+    {
+        device_free(container_of(link, struct device, link));
+    }
+    assert(broker->devices.count == 0 && broker->filters_bytes == 0);
+    hash_table_deinit(&broker->devices, NULL);
+    reader_close(&broker->watcher, broker->session);
+    reader_close(&broker->recovery.reader, broker->session);
+    session_close(broker->session);
+    timer_clear(service_timers(broker->service), &broker->timer);
+    version_vector_deinit(&broker->watched);
+    buffer_deinit(&broker->packets);
+    buffer_deinit(&broker->subscription_ids);
+    free(broker);
+}
+
+struct broker *broker_of(struct service *service)
+{
+    struct broker *broker = NULL;
+    if (service_resident(service)) {
+        broker = container_of(service_resident(service), struct broker, resident);
+    } else if ((broker = calloc(1, sizeof *broker)) != NULL) {
+        broker->resident = (struct resident){.turn = turn, .free = free_broker};
+        broker->service = service;
+        broker->timer.expired = timer_expired;
+        broker->watch_at = broker->recovery.at = service_now(service);
+        list_init(&broker->orphans);
+        list_init(&broker->waiting);
+        list_init(&broker->awaited);
+        service_set_resident(service, &broker->resident);
+    }
+    if (broker && !broker->session && broker_open_session(broker, broker, &broker->session)) {
+        return NULL;
+    }
+    return broker;
+}
+
+int broker_recover(struct service *service)
+{
+    const struct event_id last = service_own_last(service);
+    if (last.counter == 0 || service_format(service) < FORMAT_MQTT ||
+        service_is_read_only(service)) {
+        return 0;
+    }
+    struct broker *broker = broker_of(service);
+    if (!broker) {
+        return ERR_MEMORY;
+    }
+    broker->recovery.until = last;
+    session_wake(broker->session);
+    return 0;
+}

@@ -1,0 +1,286 @@
+// The tail's entries may be wider than the filters, so each event is matched again here. A
+// subscription cannot change, so a change of the filters replaces the tail at its cursor.
+
+#include "server/frontend/mqtt/delivery.h"
+
+#include <stdlib.h>
+
+#include "server/frontend/mqtt/record_writing.h"
+#include "server/frontend/mqtt/retained.h"
+#include "server/frontend/mqtt/topic_filter.h"
+#include "server/session/access/access.h"
+#include "server/session/member_clocks.h"
+#include "server/session/node_facts.h"
+
+enum {
+    STALE_MS = 30000,
+    OUTPUT_BYTES = 64 * 1024, // no further event is added then
+    EVENT_WORK = 8,           // each filter with a wildcard adds 1
+};
+
+static void forget_tail(struct device *device)
+{
+    struct delivery *delivery = &device->delivery;
+    reader_close(&delivery->tail, device->session);
+    version_vector_deinit(&delivery->mark);
+    version_vector_deinit(&delivery->limit);
+    delivery->is_stopping = false;
+    delivery->needs_tail = true;
+}
+
+static void find_wanted_values(struct device *device)
+{
+    for (const struct mqtt_filter *filter = filter_set_next(&device->filters, NULL); filter;
+         filter = filter_set_next(&device->filters, filter)) {
+        device->delivery.wants_retained |= (filter->options & FILTER_WANTS_RETAINED) != 0;
+    }
+}
+
+static void note_delivered(struct device *device, const struct version_vector *events)
+{
+    uint64_t highest = version_vector_highest(events);
+    if (highest > device->delivery.newest_counter) {
+        device->delivery.newest_counter = highest;
+    }
+}
+
+int delivery_begin(struct device *device)
+{
+    note_delivered(device, &device->filters.cursor);
+    for (const struct mqtt_filter *filter = filter_set_next(&device->filters, NULL); filter;
+         filter = filter_set_next(&device->filters, filter)) {
+        note_delivered(device, &filter->start);
+    }
+    find_wanted_values(device);
+    device->delivery.needs_tail = true;
+    return broker_copy_end(device->broker, &device->delivery.offline);
+}
+
+void delivery_end(struct device *device)
+{
+    forget_tail(device);
+    retained_deinit(device);
+    version_vector_deinit(&device->delivery.offline);
+}
+
+// The END of an idle tail has a newer cursor than its last mark, which saves the next tail a read.
+void delivery_change_filters(struct device *device, const struct version_vector *end)
+{
+    struct delivery *delivery = &device->delivery;
+    if (delivery->is_stopping) {
+        return;
+    }
+    if (!reader_is_open(&delivery->tail) || delivery->tail.block ||
+        version_vector_copy(&delivery->limit, end)) {
+        forget_tail(device);
+        return;
+    }
+    delivery->is_stopping = true;
+    reader_stop(&delivery->tail, device->session);
+}
+
+void delivery_rewind(struct device *device, const struct version_vector *before)
+{
+    forget_tail(device);
+    find_wanted_values(device);
+    note_delivered(device, before);
+    if (version_vector_merge(&device->delivery.offline, before)) {
+        device_close_for_memory(device);
+    }
+}
+
+// Outcomes as session_submit. The reader stays closed if there is nothing to read.
+static int open_tail(struct device *device)
+{
+    const struct filter_set *set = &device->filters;
+    struct bytes *texts = calloc(set->table.count + 1, sizeof *texts);
+    if (!texts) {
+        return ERR_MEMORY;
+    }
+    size_t count = 0;
+    for (const struct mqtt_filter *filter = filter_set_next(set, NULL); filter;
+         filter = filter_set_next(set, filter)) {
+        texts[count++] = mqtt_filter_text(filter);
+    }
+    __attribute__((cleanup(topic_entries_deinit))) struct topic_entries entries = {0};
+    __attribute__((cleanup(buffer_deinit))) struct buffer cursor = {0};
+    int err =
+        topic_entries_init(&entries, texts, count, session_rights(device->session), TOPICS_LIVE);
+    free(texts);
+    if (err || entries.count == 0) {
+        return err;
+    }
+    if (version_vector_encode(&set->cursor, &cursor)) {
+        return ERR_MEMORY;
+    }
+    struct request request = {
+        .kind = REQUEST_SUBSCRIBE,
+        .id = ++device->last_request,
+        .subscribe = {.entries_count = entries.count,
+                      .start = START_AT_CURSOR,
+                      .start_cursor = buffer_bytes(&cursor)},
+    };
+    memcpy(request.subscribe.entries, entries.entries, entries.count * sizeof *entries.entries);
+    return reader_open(&device->delivery.tail, device->session, &request);
+}
+
+// --- Items -------------------------------------------------------------------------------------
+
+static void pass_mark(struct device *device)
+{
+    struct delivery *delivery = &device->delivery;
+    if (delivery->tail.block || delivery->mark.count == 0) {
+        return;
+    }
+    if (delivery->is_stopping) {
+        version_vector_cut(&delivery->mark, &delivery->limit);
+    }
+    if (version_vector_merge(&device->filters.cursor, &delivery->mark)) {
+        device_close_for_memory(device);
+    }
+    version_vector_clear(&delivery->mark);
+}
+
+static void take_tail_item(struct device *device, struct session_item *item)
+{
+    struct delivery *delivery = &device->delivery;
+    const struct reply *head = &item->head;
+    if (delivery->is_stopping && item->block) {
+        forget_tail(device); // it was read for the earlier filters
+        return;
+    }
+    reader_take(&delivery->tail, item);
+    if (head->kind == DELIVERY_MARK && head->mark.kind == MARK_GONE) {
+        counter_add(&service_metrics(device_service(device))->mqtt_missed, 1);
+    }
+    struct bytes cursor = head->cursor;
+    if ((head->kind == DELIVERY_MARK || head->kind == DELIVERY_END) && cursor.length > 0 &&
+        version_vector_decode(&cursor, &delivery->mark)) {
+        version_vector_clear(&delivery->mark);
+    }
+    pass_mark(device);
+    if (head->kind == DELIVERY_END && delivery->is_stopping) {
+        forget_tail(device);
+    }
+}
+
+bool delivery_take_item(struct device *device, struct session_item *item)
+{
+    struct delivery *delivery = &device->delivery;
+    const struct reply *head = &item->head;
+    if (head->id != delivery->tail.id && head->id != delivery->retained.id) {
+        return false;
+    }
+    if (head->kind == REPLY_ERROR) {
+        device_close_for_error(device, head);
+    } else if (head->id == delivery->tail.id) {
+        take_tail_item(device, item);
+    } else {
+        reader_take(&delivery->retained, item);
+    }
+    return true;
+}
+
+void delivery_take_puback(struct device *device, uint16_t packet_id)
+{
+    if (window_finish(&device->filters.window, packet_id)) {
+        record_note_progress(device);
+    }
+}
+
+// --- Events ------------------------------------------------------------------------------------
+
+// After a partition, old messages arrive as new ones. A persistent session still gets those of QoS
+// 1, and no message counts as old while its writer's clock is unknown.
+static bool is_stale(const struct device *device, const struct sending *sending, uint64_t now_ms)
+{
+    bool is_transient = sending_qos(sending) == 0;
+    uint64_t stored_ms;
+    if ((!is_transient && device_is_persistent(device)) ||
+        !member_clocks_translate(device_service(device), sending->read.id.actor,
+                                 sending->read.timestamp_ms, &stored_ms)) {
+        return false;
+    }
+    return stored_ms + STALE_MS < (is_transient ? now_ms : sending->since_ms);
+}
+
+// Returns false if the event must wait.
+static bool send_live(struct device *device, const struct read_event *read, uint64_t now_ms)
+{
+    const struct filter_set *set = &device->filters;
+    struct sending sending;
+    if (!sending_begin(&sending, device, &device->delivery.tail, read)) {
+        return true;
+    }
+    struct bytes topic = sending.message.topic;
+    for (const struct mqtt_filter *filter = filter_set_next_match(set, NULL, topic); filter;
+         filter = filter_set_next_match(set, filter, topic)) {
+        if (!version_vector_covers(&filter->start, read->id)) {
+            sending_add_filter(&sending, device, filter);
+        }
+    }
+    if (!sending.has_filter || (sending_qos(&sending) == 0 &&
+                                version_vector_covers(&device->delivery.offline, read->id))) {
+        return true;
+    }
+    bool is_skipped = is_stale(device, &sending, now_ms);
+    if (is_skipped) {
+        sending_count_skipped(device);
+    } else if (!sending_finish(&sending, device, SEND_LIVE, now_ms)) {
+        return false;
+    }
+    if (sending.message.is_retained) {
+        retained_note_message(device, &sending, !is_skipped);
+    }
+    return true;
+}
+
+static bool has_room(const struct device *device)
+{
+    return device->state == DEVICE_CONNECTED &&
+           device->output->bytes + device->broker->packets.length < OUTPUT_BYTES;
+}
+
+static void send_events(struct device *device, struct reader *reader, int64_t *work)
+{
+    bool is_tail = reader == &device->delivery.tail;
+    uint64_t now_ms = service_wall_ms(device_service(device));
+    struct read_event read;
+    while (*work > 0 && has_room(device) && !(is_tail && retained_holds_tail(device)) &&
+           reader_peek(reader, &read)) {
+        *work -= EVENT_WORK + device->filters.wildcards_count;
+        if (!(is_tail ? send_live : retained_send)(device, &read, now_ms)) {
+            break;
+        }
+        if (is_tail &&
+            version_vector_raise(&device->filters.cursor, read.id.actor, read.id.counter)) {
+            device_close_for_memory(device);
+        }
+        reader_pass(reader, device->session, &read);
+    }
+    device_send_packets(device, 0);
+}
+
+bool delivery_advance(struct device *device, int64_t *work)
+{
+    struct delivery *delivery = &device->delivery;
+    const struct publishing *publishing = &device->publishing;
+    const uint64_t last_request = device->last_request;
+    struct reader *reader = retained_holds_tail(device) ? &delivery->retained : &delivery->tail;
+    bool has_passed_block = false;
+    if (reader->block && publishing->subacks_count + publishing->open_subacks == 0) {
+        send_events(device, reader, work);
+        pass_mark(device);
+        has_passed_block = !reader->block;
+    }
+    bool was_held = retained_holds_tail(device);
+    retained_settle(device);
+    retained_open(device);
+    int outcome = delivery->needs_tail ? open_tail(device) : 0;
+    delivery->needs_tail = outcome != 0;
+    if (outcome < 0) {
+        device_close_for_memory(device);
+    }
+    return has_passed_block || (was_held && !retained_holds_tail(device)) ||
+           (outcome == 0 && device->last_request != last_request);
+}

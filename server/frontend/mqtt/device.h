@@ -1,0 +1,177 @@
+// A device is one connection's use of an MQTT session. It outlives the connection until its last
+// record and its will are stored.
+#pragma once
+
+#include "server/frontend/mqtt/broker.h"
+#include "server/frontend/mqtt/filter_set.h"
+#include "server/frontend/mqtt/packet.h"
+#include "server/frontend/mqtt/receipts.h"
+#include "server/frontend/output.h"
+
+// Of all sessions of this front end. They also ignore gaps.
+enum { MQTT_FEATURES = FEATURE_NUMBERS | FEATURE_GONE };
+
+enum device_state {
+    DEVICE_AWAITING,    // the events that the linked members have
+    DEVICE_LOADING,     // the session's records
+    DEVICE_REGISTERING, // its first record is being stored
+    DEVICE_CONNECTED,
+    DEVICE_CLOSING,  // it takes and delivers nothing; its produces are being stored
+    DEVICE_ENDING,   // its connection has ended; its last record or its will is being stored
+    DEVICE_DELAYING, // the same, until the next of these writes is due
+    DEVICE_DONE,
+};
+
+enum record_need {
+    RECORD_UNCHANGED,
+    RECORD_WANTED, // when `due` is reached, and then patiently
+    RECORD_NEEDED, // with the next produce
+};
+
+// The messages that have arrived, and the produces that store them (publishing.h).
+struct publishing {
+    struct buffer events;
+    uint32_t events_count;
+    struct buffer answers;  // to be sent when these events are stored
+    uint32_t subacks_count; // among them
+    bool is_saturated;
+    uint64_t batches_count;   // submitted so far
+    struct list_node batches; // not answered, in order
+    uint32_t open_count;
+    uint32_t open_with_messages;
+    uint32_t open_subacks;
+    bool has_failed;
+    struct receipts receipts;
+};
+
+// The way from the log to the client (delivery.h).
+struct delivery {
+    struct reader tail;
+    struct version_vector mark;    // counts when the tail's block is read
+    struct version_vector limit;   // while the tail stops: the start of the new filters
+    struct version_vector offline; // its events are not delivered at QoS 0
+    bool is_stopping;
+    bool needs_tail;
+
+    struct reader retained;
+    bool wants_retained; // some filter does
+    bool may_lack_retained;
+    bool is_checking;          // the read is for the doubted topics
+    struct hash_table doubted; // the client may have an outdated value of these topics
+    size_t doubted_bytes;
+    struct instant check_at;
+    uint64_t newest_counter; // no retained value that the client has is newer
+};
+
+// The session's records (records.h).
+struct records {
+    struct session_key key;
+    bool is_kept; // false: nobody can take over or resume
+    uint64_t nonce;
+    struct event_id connection; // none until the first record is stored
+    struct event_id clean_start;
+    uint64_t keep_until_ms;
+    struct reader reader;
+    uint32_t reads_count;
+    bool is_read_outdated;
+    struct version_vector loaded;
+    struct list_node held; // the records that cannot be judged yet, one for each actor
+    enum record_need need;
+    struct instant due;
+    struct instant written_at;
+    size_t written_bytes;
+};
+
+struct device {
+    struct broker *broker;
+    struct session *session;
+    uint64_t last_request;
+    enum device_state state;
+    struct hash_node node;       // in the broker's table
+    bool is_watched;             // it is in that table
+    struct list_node link;       // among its orphans
+    struct list_node await_link; // among those that wait for the members
+    struct timer timer;
+
+    struct output *output; // of the connection; NULL: it has ended
+    size_t answer_bytes;   // sent since the output was last empty
+    struct packet_receiver receiver;
+    uint16_t receive_max;
+    bool has_connack;
+    bool has_session; // it has resumed one
+    bool has_subscribed;
+    bool is_id_assigned;
+    bool is_expiry_cut;
+    bool is_clean;
+    bool is_bridge;     // as in packet_connect
+    bool is_casual;     // nothing depends on its records, so it does not wait for them
+    bool is_superseded; // a later connection has the session
+    bool is_administrator;
+    enum mqtt_code farewell; // CLOSING; CODE_SUCCESS: none is sent
+    char *farewell_text;
+
+    struct buffer texts; // the next three point into it
+    struct bytes client_id;
+    struct bytes address;
+    struct session_login login;
+    uint32_t expiry_s;
+    uint64_t connected_ms;
+    uint64_t ended_ms; // 0: it is connected
+    struct buffer will;
+    uint32_t will_events;
+    uint32_t will_delay_s;
+    bool is_will_sent;
+    bool needs_last_record;
+    struct event_id recovered; // its record from an earlier run of this node; usually none
+
+    struct filter_set filters;
+    struct publishing publishing;
+    struct delivery delivery;
+    struct records records;
+};
+
+static inline struct service *device_service(const struct device *device)
+{
+    return device->broker->service;
+}
+
+static inline bool device_is_persistent(const struct device *device)
+{
+    return device->expiry_s > 0;
+}
+
+// Copies the texts. ERR_MEMORY.
+int device_set_identity(struct device *device, struct bytes client_id, struct bytes address,
+                        const struct session_login *login) MUST_CHECK;
+
+// Returns the next device with this key in the loop, or the first for NULL.
+struct device *device_next_with_key(const struct broker *broker, const struct device *device,
+                                    const struct session_key *key);
+
+// Asks for a turn, now or at that time. Each turn must ask again for the times that it needs.
+void device_wake(struct device *device);
+void device_wake_at(struct device *device, struct instant at);
+
+// Sends a copy of the bytes, unless the connection has ended.
+void device_send(struct device *device, struct bytes packets);
+
+// Sends and clears the broker's `packets`. `err` is the result of appending to them.
+void device_send_packets(struct device *device, int err);
+
+// Ends the connection once its produces are answered. Only the first reason counts. `why` is logged
+// and told to the client, unless the code is CODE_SUCCESS.
+void device_close(struct device *device, enum mqtt_code code, const char *why);
+void device_close_for_memory(struct device *device);
+void device_close_for_error(struct device *device, const struct reply *error);
+
+// Returns the code for an error of the service, in a CONNACK or a DISCONNECT.
+enum mqtt_code device_code_of(const struct device *device, enum wire_error error);
+
+void device_log(const struct device *device, const char *text);
+
+// Opens a session with the node's own rights, for which the broker serves this owner. ERR_MEMORY.
+int broker_open_session(struct broker *broker, void *owner,
+                        struct session **session_out) MUST_CHECK;
+
+// Copies the events that this node can deliver now. ERR_MEMORY.
+int broker_copy_end(const struct broker *broker, struct version_vector *out) MUST_CHECK;

@@ -1,0 +1,54 @@
+#include "server/frontend/mqtt/login.h"
+
+#include "server/session/access/access.h"
+#include "server/session/access/token_table.h"
+#include "server/session/node_facts.h"
+#include "server/session/service.h"
+
+int login_of_session(const struct session *session, struct session_login *login_out)
+{
+    const struct access_token *token = session_valid_token(session);
+    const struct rights *rights = session_rights(session);
+    __attribute__((cleanup(buffer_deinit))) struct buffer encoded = {0};
+    *login_out = (struct session_login){0};
+    if (token) {
+        login_out->name = token->name;
+        memcpy(login_out->token_hash, token->hash, HMAC_LENGTH);
+    }
+    if (rights && (rights_encode(rights, &encoded) ||
+                   sha256(buffer_bytes(&encoded), login_out->rights_hash))) {
+        return ERR_MEMORY;
+    }
+    return 0;
+}
+
+bool login_may_take_over(const struct session_login *successor, const struct session_login *holder)
+{
+    static const uint8_t EVERYTHING[HMAC_LENGTH];
+    return holder->name.length == 0 || bytes_equal(successor->name, holder->name) ||
+           memcmp(successor->rights_hash, EVERYTHING, HMAC_LENGTH) == 0 ||
+           memcmp(successor->rights_hash, holder->rights_hash, HMAC_LENGTH) == 0;
+}
+
+static const struct access_token *find_token(const struct service *service,
+                                             const struct session_login *login)
+{
+    return service_find_token(service, login->token_hash);
+}
+
+bool login_is_valid(const struct service *service, const struct session_login *login)
+{
+    return login->name.length > 0 ? find_token(service, login) != NULL : service_is_open(service);
+}
+
+bool login_may_publish(const struct service *service, const struct session_login *login,
+                       struct bytes events)
+{
+    if (login->name.length == 0) {
+        return service_is_open(service);
+    }
+    const struct access_token *token = find_token(service, login);
+    struct event event;
+    return token && event_next(&events, &event) == 0 &&
+           (token->rights.is_admin || rights_cover_name(&token->rights.produce, event.name));
+}

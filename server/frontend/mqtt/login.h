@@ -1,0 +1,22 @@
+// Who may continue an MQTT session, and whose will may still be published.
+#pragma once
+
+#include "proto/model/mqtt/session_record.h"
+
+struct service;
+struct session;
+
+// Describes the session's client, which must not be denied. The name is valid until the service
+// adopts another access. ERR_MEMORY.
+int login_of_session(const struct session *session, struct session_login *login_out) MUST_CHECK;
+
+// Whether `successor` is the same login as `holder`, has equal rights, or may do everything. A
+// session that was made without a token belongs to nobody.
+bool login_may_take_over(const struct session_login *successor, const struct session_login *holder);
+
+// Whether the login's token is still valid.
+bool login_is_valid(const struct service *service, const struct session_login *login);
+
+// Whether the login may produce the first of these events now.
+bool login_may_publish(const struct service *service, const struct session_login *login,
+                       struct bytes events);

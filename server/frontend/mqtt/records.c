@@ -1,0 +1,269 @@
+// Connections are ordered by the ids of their first records. A device cannot judge the records of
+// others before it knows its own id, so it holds the newest of each node until then.
+
+#include "server/frontend/mqtt/records.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "server/frontend/mqtt/delivery.h"
+#include "server/frontend/mqtt/login.h"
+#include "server/frontend/mqtt/subscribing.h"
+#include "server/session/node_facts.h"
+
+enum { READS_MAX = 4 };
+
+static struct held_record *held_of(struct list_node *link)
+{
+    return container_of(link, struct held_record, link);
+}
+
+static void drop_held(struct records *records)
+{
+    LIST_FOR_EACH(&records->held, link)
+    {
+        free(held_of(link));
+    }
+    list_init(&records->held);
+}
+
+void records_deinit(struct device *device)
+{
+    reader_close(&device->records.reader, device->session);
+    version_vector_deinit(&device->records.loaded);
+    drop_held(&device->records);
+}
+
+const struct session_record *records_next_held(const struct device *device,
+                                               const struct session_record *record)
+{
+    const struct list_node *head = &device->records.held;
+    struct list_node *link =
+        record ? ((const struct held_record *)(const void *)((const char *)record -
+                                                             offsetof(struct held_record, record)))
+                     ->link.next
+               : head->next;
+    return link == head ? NULL : &held_of(link)->record;
+}
+
+// Takes the record, which replaces an earlier one of its node. The list has the newest first.
+static void hold(struct records *records, struct held_record *held)
+{
+    LIST_FOR_EACH(&records->held, link)
+    {
+        const struct event_id other = held_of(link)->record.id;
+        if (other.actor == held->record.id.actor && other.counter >= held->record.id.counter) {
+            free(held);
+            return;
+        }
+        if (other.actor == held->record.id.actor) {
+            list_remove(link);
+            free(held_of(link));
+        }
+    }
+    struct list_node *position = records->held.next;
+    while (position != &records->held &&
+           session_record_is_newer(&held_of(position)->record, &held->record)) {
+        position = position->next;
+    }
+    list_insert_before(position, &held->link);
+}
+
+void records_take(struct device *device, const struct read_event *read)
+{
+    struct records *records = &device->records;
+    struct session_record record;
+    if (version_vector_covers(&records->loaded, read->id) ||
+        session_record_decode(&read->event, read->id, read->timestamp_ms, &record) ||
+        record.nonce == records->nonce) {
+        return;
+    }
+    struct bytes encoded = read->event.encoded;
+    struct held_record *held = malloc(sizeof *held + encoded.length);
+    if (!held) {
+        device_close_for_memory(device);
+        return;
+    }
+    memcpy(held->event, encoded.data, encoded.length);
+    encoded.data = held->event;
+    struct event copy;
+    event_next_trusted(&encoded, &copy);
+    int err = session_record_decode(&copy, read->id, read->timestamp_ms, &held->record);
+    assert(err == 0);
+    list_init(&held->link);
+    hold(records, held);
+}
+
+// --- Loading -----------------------------------------------------------------------------------
+
+bool records_load(struct device *device)
+{
+    struct records *records = &device->records;
+    if (reader_is_done(&records->reader)) {
+        reader_close(&records->reader, device->session);
+        if (!records->is_read_outdated || records->reads_count == READS_MAX) {
+            return true;
+        }
+    }
+    if (reader_is_open(&records->reader)) {
+        return false;
+    }
+    char room[SESSION_NAME_BYTES_MAX];
+    struct request request = {
+        .kind = REQUEST_SUBSCRIBE,
+        .id = ++device->last_request,
+        .subscribe = {.entries = {{session_key_pattern(&records->key, room), .dots = DOTS_MATCHED}},
+                      .entries_count = 1,
+                      .end = END_NOW,
+                      .is_latest = true},
+    };
+    records->reads_count++;
+    records->is_read_outdated = false;
+    if (reader_open(&records->reader, device->session, &request) != 0) {
+        device_close_for_memory(device); // a session without other requests is not saturated
+    }
+    return false;
+}
+
+bool records_take_item(struct device *device, struct session_item *item)
+{
+    struct records *records = &device->records;
+    const struct reply *head = &item->head;
+    if (head->id != records->reader.id) {
+        return false;
+    }
+    if (head->kind == REPLY_ERROR) {
+        device_close_for_error(device, head);
+        return true;
+    }
+    reader_take(&records->reader, item);
+    records->is_read_outdated |= head->kind == DELIVERY_MARK && head->mark.kind == MARK_GONE;
+    struct read_event read;
+    while (reader_peek(&records->reader, &read)) {
+        records_take(device, &read);
+        reader_pass(&records->reader, device->session, &read);
+    }
+    struct bytes cursor = head->cursor;
+    if (head->kind == DELIVERY_END && head->end.reason != END_REACHED) {
+        device_close(device, CODE_UNAVAILABLE, TEXT_NODE_STOPPING);
+    } else if (head->kind == DELIVERY_END && version_vector_decode(&cursor, &records->loaded)) {
+        device_close_for_memory(device);
+    }
+    return true;
+}
+
+// --- Merging -----------------------------------------------------------------------------------
+
+// Outcomes as filter_set_merge.
+static int absorb(struct device *device, const struct session_record *record, bool resumes)
+{
+    struct records *records = &device->records;
+    const struct service *service = device_service(device);
+    if (event_id_compare(record->clean_start, records->clean_start) > 0) {
+        records->clean_start = record->clean_start;
+    }
+    if (!resumes || record->expiry_s == 0 ||
+        event_id_compare(record->connection, records->clean_start) < 0) {
+        return filter_set_discard(&device->filters, record);
+    }
+    return filter_set_merge(&device->filters, record, service_actor(service),
+                            service_wall_ms(service));
+}
+
+int records_absorb(struct device *device, bool resumes)
+{
+    struct records *records = &device->records;
+    int outcome = 0;
+    for (const struct session_record *record = records_next_held(device, NULL);
+         record && outcome >= 0; record = records_next_held(device, record)) {
+        records->keep_until_ms = MAX(records->keep_until_ms, record->keep_until_ms);
+        if (login_may_take_over(&device->login, &record->login)) {
+            outcome = absorb(device, record, resumes);
+        }
+    }
+    drop_held(records);
+    return outcome < 0 ? outcome : 0;
+}
+
+// The session has changed at a node from which this one had not heard when the client connected.
+static void merge_late(struct device *device, const struct session_record *record)
+{
+    __attribute__((cleanup(version_vector_deinit))) struct version_vector before = {0};
+    int outcome = version_vector_copy(&before, &device->filters.cursor);
+    outcome = outcome ? outcome : absorb(device, record, true);
+    if (outcome < 0) {
+        device->is_superseded = true; // its filters must not reach a record
+        device_close_for_memory(device);
+    } else if (outcome == FILTER_SET_MERGED) {
+        subscribing_check_rights(device);
+        delivery_rewind(device, &before);
+        device->records.need = RECORD_NEEDED;
+    }
+}
+
+// --- Other connections -------------------------------------------------------------------------
+
+static void yield_to(struct device *device, const struct session_record *record)
+{
+    if (device->state == DEVICE_CONNECTED && record->state != RECORD_DELETED) {
+        counter_add(&service_metrics(device_service(device))->mqtt_takeovers, 1);
+    }
+    device->is_superseded = true;
+    if (record->state == RECORD_DELETED) {
+        device_close(device, CODE_ADMINISTRATIVE_ACTION, "an operator has deleted this session");
+    } else {
+        device_close(device, CODE_TAKEN_OVER,
+                     "another connection has taken over this client id: give each client its own");
+    }
+}
+
+// Subscribers may get that will after the messages of this connection.
+static bool has_late_will(const struct device *device, const struct session_record *record)
+{
+    return record->state == RECORD_WILL_SENT &&
+           (event_id_compare(record->id, device->records.connection) > 0 ||
+            !version_vector_covers(&device->delivery.offline, record->id));
+}
+
+static void follow(struct device *device, const struct session_record *record)
+{
+    struct records *records = &device->records;
+    bool is_own_node = record->id.actor == records->connection.actor;
+    if (is_own_node && event_id_compare(record->id, records->connection) > 0) {
+        records->need = RECORD_NEEDED; // it has replaced the device's own record
+    }
+    if (!login_may_take_over(&device->login, &record->login)) {
+        return;
+    }
+    if (record->keep_until_ms > records->keep_until_ms) {
+        records->keep_until_ms = record->keep_until_ms;
+    }
+    if (!is_own_node || !device->has_subscribed) { // two connections of a node would mix their dots
+        merge_late(device, record);
+    }
+    if (has_late_will(device, record)) {
+        device_close(device, CODE_UNSPECIFIED,
+                     "the will of this client's previous connection was published late: connect "
+                     "again");
+    }
+}
+
+void records_judge(struct device *device)
+{
+    struct records *records = &device->records;
+    if (list_is_empty(&records->held) || event_id_is_none(records->connection)) {
+        return;
+    }
+    for (const struct session_record *record = records_next_held(device, NULL); record;
+         record = records_next_held(device, record)) {
+        if (event_id_compare(record->connection, records->connection) < 0) {
+            if (device->state == DEVICE_CONNECTED) {
+                follow(device, record);
+            }
+        } else if (login_may_take_over(&record->login, &device->login)) {
+            yield_to(device, record);
+        }
+    }
+    drop_held(records);
+}

@@ -1,0 +1,33 @@
+// Reads the records of a device's session, and acts on those of its other connections.
+#pragma once
+
+#include "server/frontend/mqtt/device.h"
+
+// A copy of a record.
+struct held_record {
+    struct list_node link;
+    struct session_record record;
+    uint8_t event[];
+};
+
+void records_deinit(struct device *device);
+
+// Reads the session's records, if that has not begun. Returns whether all of them are held.
+bool records_load(struct device *device);
+
+// Returns false if the item is for another request.
+bool records_take_item(struct device *device, struct session_item *item);
+
+// Takes a record of the session from the load or from the watcher.
+void records_take(struct device *device, const struct read_event *read);
+
+// Returns the held record after this one, the newest for NULL, and NULL after the oldest.
+const struct session_record *records_next_held(const struct device *device,
+                                               const struct session_record *record);
+
+// Takes over the filters of the held records that the device's login may continue, or discards
+// them. Then it holds no records. ERR_MEMORY.
+int records_absorb(struct device *device, bool resumes) MUST_CHECK;
+
+// Acts on the held records, if the device's own first record is stored.
+void records_judge(struct device *device);

@@ -1,0 +1,22 @@
+// Sends retained values: all of them to a new subscription, and the current value of a topic whose
+// messages have come late or out of order.
+#pragma once
+
+#include "server/frontend/mqtt/sending.h"
+
+void retained_deinit(struct device *device);
+
+// Whether the tail must wait, so that no value is sent after a newer message.
+bool retained_holds_tail(const struct device *device);
+
+// Begins the next read, if one is due.
+void retained_open(struct device *device);
+
+// Notes a message with the retain flag from the tail, which was sent or was skipped for its age.
+void retained_note_message(struct device *device, const struct sending *sending, bool is_sent);
+
+// Takes an event of the read. Returns false if it must wait.
+bool retained_send(struct device *device, const struct read_event *read, uint64_t now_ms);
+
+// Ends a read that is done, and notes when the client has all values.
+void retained_settle(struct device *device);
