@@ -188,10 +188,21 @@ unit_tests += {
 }
 
 unit_tests += {
+  'server/frontend/mqtt/failing': {
+    'dependencies': [
+      frontend,
+      node,
+      storage,
+      declare_dependency(link_args: '-Wl,--wrap=malloc,--wrap=calloc,--wrap=realloc'),
+    ],
+    'names': ['mqtt_allocations'],
+    'sources': files('server/cluster_fixture.c'),
+    'suites': ['faults'],
+  },
   'server/frontend/mqtt/codec': {
     'folder': 'server/frontend/mqtt',
     'dependencies': [frontend, model, base],
-    'names': ['message', 'packet'],
+    'names': ['filter_set', 'message', 'packet'],
   },
 }
 

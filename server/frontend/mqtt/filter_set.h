@@ -85,8 +85,9 @@ void filter_set_remove(struct filter_set *set, struct mqtt_filter *filter);
 int filter_set_make_dot(struct filter_set *set, uint16_t actor, uint64_t now_ms,
                         struct event_id *dot_out) MUST_CHECK;
 
-// Takes over the changes that the record knows and the set does not. Returns FILTER_SET_MERGED if
-// there were some, 0, or ERR_MEMORY.
+// Takes over the changes that the record knows and the set does not. That can make a dot of this
+// actor, so the set must have the actor's own last record before any other. Returns
+// FILTER_SET_MERGED if there were some, 0, or ERR_MEMORY.
 enum { FILTER_SET_MERGED = 1 };
 int filter_set_merge(struct filter_set *set, const struct session_record *record, uint16_t actor,
                      uint64_t now_ms) MUST_CHECK;

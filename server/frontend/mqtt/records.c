@@ -155,35 +155,55 @@ bool records_take_item(struct device *device, struct session_item *item)
 
 // --- Merging -----------------------------------------------------------------------------------
 
-// Outcomes as filter_set_merge.
-static int absorb(struct device *device, const struct session_record *record, bool resumes)
+static void note_lineage(struct device *device, const struct session_record *record)
 {
     struct records *records = &device->records;
-    const struct service *service = device_service(device);
-    if (event_id_compare(record->clean_start, records->clean_start) > 0) {
+    records->keep_until_ms = MAX(records->keep_until_ms, record->keep_until_ms);
+    if (login_may_take_over(&device->login, &record->login) &&
+        event_id_compare(record->clean_start, records->clean_start) > 0) {
         records->clean_start = record->clean_start;
     }
-    if (!resumes || record->expiry_s == 0 ||
-        event_id_compare(record->connection, records->clean_start) < 0) {
-        return filter_set_discard(&device->filters, record);
+}
+
+// Outcomes as filter_set_merge.
+static int merge(struct device *device, const struct session_record *record)
+{
+    const struct service *service = device_service(device);
+    if (record->expiry_s == 0 || !login_may_take_over(&device->login, &record->login) ||
+        event_id_compare(record->connection, device->records.clean_start) < 0) {
+        return 0;
     }
     return filter_set_merge(&device->filters, record, service_actor(service),
                             service_wall_ms(service));
 }
 
-int records_absorb(struct device *device, bool resumes)
+// Merges this node's record, or those of the others. ERR_MEMORY.
+static int merge_held(struct device *device, bool is_own)
 {
-    struct records *records = &device->records;
-    int outcome = 0;
-    for (const struct session_record *record = records_next_held(device, NULL);
-         record && outcome >= 0; record = records_next_held(device, record)) {
-        records->keep_until_ms = MAX(records->keep_until_ms, record->keep_until_ms);
-        if (login_may_take_over(&device->login, &record->login)) {
-            outcome = absorb(device, record, resumes);
+    const uint16_t actor = service_actor(device_service(device));
+    for (const struct session_record *record = records_next_held(device, NULL); record;
+         record = records_next_held(device, record)) {
+        if ((record->id.actor == actor) == is_own && merge(device, record) < 0) {
+            return ERR_MEMORY;
         }
     }
-    drop_held(records);
-    return outcome < 0 ? outcome : 0;
+    return 0;
+}
+
+int records_absorb(struct device *device, bool resumes)
+{
+    const struct session_record *record = NULL;
+    while ((record = records_next_held(device, record)) != NULL) {
+        note_lineage(device, record);
+    }
+    int err = resumes && (merge_held(device, true) || merge_held(device, false)) ? ERR_MEMORY : 0;
+    while (err == 0 && (record = records_next_held(device, record)) != NULL) {
+        if (login_may_take_over(&device->login, &record->login)) {
+            err = filter_set_discard(&device->filters, record);
+        }
+    }
+    drop_held(&device->records);
+    return err;
 }
 
 // The session has changed at a node from which this one had not heard when the client connected.
@@ -191,7 +211,7 @@ static void merge_late(struct device *device, const struct session_record *recor
 {
     __attribute__((cleanup(version_vector_deinit))) struct version_vector before = {0};
     int outcome = version_vector_copy(&before, &device->filters.cursor);
-    outcome = outcome ? outcome : absorb(device, record, true);
+    outcome = outcome ? outcome : merge(device, record);
     if (outcome < 0) {
         device->is_superseded = true; // its filters must not reach a record
         device_close_for_memory(device);
@@ -236,9 +256,7 @@ static void follow(struct device *device, const struct session_record *record)
     if (!login_may_take_over(&device->login, &record->login)) {
         return;
     }
-    if (record->keep_until_ms > records->keep_until_ms) {
-        records->keep_until_ms = record->keep_until_ms;
-    }
+    note_lineage(device, record);
     if (!is_own_node || !device->has_subscribed) { // two connections of a node would mix their dots
         merge_late(device, record);
     }
