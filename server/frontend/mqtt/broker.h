@@ -18,7 +18,7 @@ struct broker {
     struct list_node orphans;  // the devices without a connection
     uint32_t orphans_count;
 
-    struct reader watcher; // of all records, while there are devices
+    struct mqtt_reader watcher; // of all records, while there are devices
     struct version_vector watched;
     struct instant watch_at; // after a failure
 
@@ -28,8 +28,8 @@ struct broker {
     uint64_t await_id; // 0: no wait is open
 
     struct {
-        struct reader reader;  // of this node's records
-        struct event_id until; // the last event of the earlier runs; none: they are done
+        struct mqtt_reader reader; // of this node's records
+        struct event_id until;     // the last event of the earlier runs; none: they are done
         struct instant at;
     } recovery;
 

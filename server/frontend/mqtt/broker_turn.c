@@ -62,7 +62,7 @@ static int open_watcher(struct broker *broker)
     struct request request = subscribe_to(broker, bytes_of_text(SESSIONS_PREFIX "**"));
     request.subscribe.start = START_AT_CURSOR;
     request.subscribe.start_cursor = buffer_bytes(&cursor);
-    return reader_open(&broker->watcher, broker->session, &request);
+    return mqtt_reader_open(&broker->watcher, broker->session, &request);
 }
 
 static void show_record(struct broker *broker, const struct read_event *read)
@@ -82,22 +82,22 @@ static void show_record(struct broker *broker, const struct read_event *read)
 
 static void watch(struct broker *broker)
 {
-    struct reader *watcher = &broker->watcher;
+    struct mqtt_reader *watcher = &broker->watcher;
     struct read_event read;
-    for (int i = 0; i < RECORDS_PER_TURN_MAX && reader_peek(watcher, &read); i++) {
+    for (int i = 0; i < RECORDS_PER_TURN_MAX && mqtt_reader_peek(watcher, &read); i++) {
         show_record(broker, &read);
         // Without memory, the next watcher shows the record again.
         (void)!version_vector_raise(&broker->watched, read.id.actor, read.id.counter);
-        reader_pass(watcher, broker->session, &read);
+        mqtt_reader_pass(watcher, broker->session, &read);
     }
     if (broker->devices.count == 0) {
-        reader_close(watcher, broker->session);
+        mqtt_reader_close(watcher, broker->session);
     } else if (watcher->block) {
         session_wake(broker->session);
     } else if (watcher->has_ended) {
-        reader_close(watcher, broker->session);
+        mqtt_reader_close(watcher, broker->session);
         postpone(broker, &broker->watch_at, RETRY_MS);
-    } else if (!reader_is_open(watcher) && is_time(broker, broker->watch_at) &&
+    } else if (!mqtt_reader_is_open(watcher) && is_time(broker, broker->watch_at) &&
                open_watcher(broker) != 0) {
         postpone(broker, &broker->watch_at, RETRY_MS);
     }
@@ -163,31 +163,31 @@ static int open_recovery(struct broker *broker)
     struct request request = subscribe_to(broker, bytes_of_text(pattern));
     request.subscribe.end = END_NOW;
     request.subscribe.is_latest = true;
-    return reader_open(&broker->recovery.reader, broker->session, &request);
+    return mqtt_reader_open(&broker->recovery.reader, broker->session, &request);
 }
 
 // The clients may have moved to other nodes, whose records this node should get first.
 static void recover(struct broker *broker)
 {
-    struct reader *reader = &broker->recovery.reader;
+    struct mqtt_reader *reader = &broker->recovery.reader;
     if (event_id_is_none(broker->recovery.until) || !is_time(broker, broker->recovery.at)) {
         return;
     }
-    if ((!reader_is_open(reader) && open_recovery(broker) != 0) ||
+    if ((!mqtt_reader_is_open(reader) && open_recovery(broker) != 0) ||
         (reader->block && !service_has_heard_members(broker->service))) {
         postpone(broker, &broker->recovery.at, RETRY_MS);
         return;
     }
     const uint32_t orphans_max = broker->orphans_count + RECOVERIES_PER_STEP;
     struct read_event read;
-    while (broker->orphans_count < orphans_max && reader_peek(reader, &read) &&
+    while (broker->orphans_count < orphans_max && mqtt_reader_peek(reader, &read) &&
            recover_record(broker, &read) == 0) {
-        reader_pass(reader, broker->session, &read);
+        mqtt_reader_pass(reader, broker->session, &read);
     }
     if (reader->block) {
         postpone(broker, &broker->recovery.at, RECOVERY_STEP_MS);
     } else if (reader->has_ended) {
-        reader_close(reader, broker->session);
+        mqtt_reader_close(reader, broker->session);
         broker->recovery.until = (struct event_id){0};
     }
 }
@@ -200,14 +200,14 @@ static void take_items(struct broker *broker)
     while (session_take(broker->session, &item)) {
         const struct reply *head = &item.head;
         if (head->id == broker->watcher.id) {
-            reader_take(&broker->watcher, &item);
+            mqtt_reader_take(&broker->watcher, &item);
         } else if (head->id == broker->await_id) {
             end_await(broker);
         } else if (head->id == broker->recovery.reader.id && head->kind == REPLY_ERROR) {
-            reader_close(&broker->recovery.reader, broker->session);
+            mqtt_reader_close(&broker->recovery.reader, broker->session);
             postpone(broker, &broker->recovery.at, 20 * RETRY_MS);
         } else if (head->id == broker->recovery.reader.id) {
-            reader_take(&broker->recovery.reader, &item);
+            mqtt_reader_take(&broker->recovery.reader, &item);
         }
         block_unref(item.block);
     }
@@ -233,7 +233,7 @@ static void serve_orphan(struct broker *broker, struct device *device)
     }
     if (device->state == DEVICE_DONE || readiness_is_shutting_down(broker->service)) {
         device_free(device);
-        if (broker->devices.count == 0 && reader_is_open(&broker->watcher)) {
+        if (broker->devices.count == 0 && mqtt_reader_is_open(&broker->watcher)) {
             session_wake(broker->session);
         }
     }
@@ -263,8 +263,8 @@ static void free_broker(struct resident *resident)
     }
     assert(broker->devices.count == 0 && broker->filters_bytes == 0);
     hash_table_deinit(&broker->devices, NULL);
-    reader_close(&broker->watcher, broker->session);
-    reader_close(&broker->recovery.reader, broker->session);
+    mqtt_reader_close(&broker->watcher, broker->session);
+    mqtt_reader_close(&broker->recovery.reader, broker->session);
     session_close(broker->session);
     timer_clear(service_timers(broker->service), &broker->timer);
     version_vector_deinit(&broker->watched);

@@ -21,7 +21,7 @@ enum {
 static void forget_tail(struct device *device)
 {
     struct delivery *delivery = &device->delivery;
-    reader_close(&delivery->tail, device->session);
+    mqtt_reader_close(&delivery->tail, device->session);
     version_vector_deinit(&delivery->mark);
     version_vector_deinit(&delivery->limit);
     delivery->is_stopping = false;
@@ -70,13 +70,13 @@ void delivery_change_filters(struct device *device, const struct version_vector 
     if (delivery->is_stopping) {
         return;
     }
-    if (!reader_is_open(&delivery->tail) || delivery->tail.block ||
+    if (!mqtt_reader_is_open(&delivery->tail) || delivery->tail.block ||
         version_vector_copy(&delivery->limit, end)) {
         forget_tail(device);
         return;
     }
     delivery->is_stopping = true;
-    reader_stop(&delivery->tail, device->session);
+    mqtt_reader_stop(&delivery->tail, device->session);
 }
 
 void delivery_rewind(struct device *device, const struct version_vector *before)
@@ -121,7 +121,7 @@ static int open_tail(struct device *device)
                       .start_cursor = buffer_bytes(&cursor)},
     };
     memcpy(request.subscribe.entries, entries.entries, entries.count * sizeof *entries.entries);
-    return reader_open(&device->delivery.tail, device->session, &request);
+    return mqtt_reader_open(&device->delivery.tail, device->session, &request);
 }
 
 // --- Items -------------------------------------------------------------------------------------
@@ -149,7 +149,7 @@ static void take_tail_item(struct device *device, struct session_item *item)
         forget_tail(device); // it was read for the earlier filters
         return;
     }
-    reader_take(&delivery->tail, item);
+    mqtt_reader_take(&delivery->tail, item);
     if (head->kind == DELIVERY_MARK && head->mark.kind == MARK_GONE) {
         counter_add(&service_metrics(device_service(device))->mqtt_missed, 1);
     }
@@ -176,7 +176,7 @@ bool delivery_take_item(struct device *device, struct session_item *item)
     } else if (head->id == delivery->tail.id) {
         take_tail_item(device, item);
     } else {
-        reader_take(&delivery->retained, item);
+        mqtt_reader_take(&delivery->retained, item);
     }
     return true;
 }
@@ -241,13 +241,13 @@ static bool has_room(const struct device *device)
            device->output->bytes + device->broker->packets.length < OUTPUT_BYTES;
 }
 
-static void send_events(struct device *device, struct reader *reader, int64_t *work)
+static void send_events(struct device *device, struct mqtt_reader *reader, int64_t *work)
 {
     bool is_tail = reader == &device->delivery.tail;
     uint64_t now_ms = service_wall_ms(device_service(device));
     struct read_event read;
     while (*work > 0 && has_room(device) && !(is_tail && retained_holds_tail(device)) &&
-           reader_peek(reader, &read)) {
+           mqtt_reader_peek(reader, &read)) {
         *work -= EVENT_WORK + device->filters.wildcards_count;
         if (!(is_tail ? send_live : retained_send)(device, &read, now_ms)) {
             break;
@@ -256,7 +256,7 @@ static void send_events(struct device *device, struct reader *reader, int64_t *w
             version_vector_raise(&device->filters.cursor, read.id.actor, read.id.counter)) {
             device_close_for_memory(device);
         }
-        reader_pass(reader, device->session, &read);
+        mqtt_reader_pass(reader, device->session, &read);
     }
     device_send_packets(device, 0);
 }
@@ -266,7 +266,8 @@ bool delivery_advance(struct device *device, int64_t *work)
     struct delivery *delivery = &device->delivery;
     const struct publishing *publishing = &device->publishing;
     const uint64_t last_request = device->last_request;
-    struct reader *reader = retained_holds_tail(device) ? &delivery->retained : &delivery->tail;
+    struct mqtt_reader *reader =
+        retained_holds_tail(device) ? &delivery->retained : &delivery->tail;
     bool has_passed_block = false;
     if (reader->block && publishing->subacks_count + publishing->open_subacks == 0) {
         send_events(device, reader, work);

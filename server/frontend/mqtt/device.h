@@ -46,14 +46,14 @@ struct publishing {
 
 // The way from the log to the client (delivery.h).
 struct delivery {
-    struct reader tail;
+    struct mqtt_reader tail;
     struct version_vector mark;    // counts when the tail's block is read
     struct version_vector limit;   // while the tail stops: the start of the new filters
     struct version_vector offline; // its events are not delivered at QoS 0
     bool is_stopping;
     bool needs_tail;
 
-    struct reader retained;
+    struct mqtt_reader retained;
     bool wants_retained; // some filter does
     bool may_lack_retained;
     bool is_checking;          // the read is for the doubted topics
@@ -71,7 +71,7 @@ struct records {
     struct event_id connection; // none until the first record is stored
     struct event_id clean_start;
     uint64_t keep_until_ms;
-    struct reader reader;
+    struct mqtt_reader reader;
     uint32_t reads_count;
     bool is_read_outdated;
     struct version_vector loaded;

@@ -76,7 +76,7 @@ void device_start(struct device *device)
     if (device->state != DEVICE_AWAITING || !device->records.is_kept) {
         return;
     }
-    if (broker->devices.count == 0 && !reader_is_open(&broker->watcher) &&
+    if (broker->devices.count == 0 && !mqtt_reader_is_open(&broker->watcher) &&
         broker_copy_end(broker, &broker->watched)) {
         device_close_for_memory(device);
         return;
@@ -88,7 +88,7 @@ void device_start(struct device *device)
     if (!device->is_id_assigned && service_has_other_members(broker->service)) {
         list_append(&broker->waiting, &device->await_link);
     }
-    if (!list_is_empty(&device->await_link) || !reader_is_open(&broker->watcher)) {
+    if (!list_is_empty(&device->await_link) || !mqtt_reader_is_open(&broker->watcher)) {
         session_wake(broker->session);
     }
 }

@@ -4,9 +4,9 @@
 
 #include "server/session/node_facts.h"
 
-int reader_open(struct reader *reader, struct session *session, struct request *request)
+int mqtt_reader_open(struct mqtt_reader *reader, struct session *session, struct request *request)
 {
-    assert(!reader_is_open(reader) && request->kind == REQUEST_SUBSCRIBE && request->id != 0);
+    assert(!mqtt_reader_is_open(reader) && request->kind == REQUEST_SUBSCRIBE && request->id != 0);
     request->subscribe.credit_bytes = 1;
     int outcome = session_submit(session, request, service_now(session_service(session)));
     if (outcome == 0) {
@@ -21,27 +21,27 @@ static void control(struct session *session, const struct request *request)
     assert(outcome == 0); // flow control is never refused
 }
 
-void reader_stop(const struct reader *reader, struct session *session)
+void mqtt_reader_stop(const struct mqtt_reader *reader, struct session *session)
 {
-    if (reader_is_open(reader) && !reader->has_ended) {
+    if (mqtt_reader_is_open(reader) && !reader->has_ended) {
         control(session, &(struct request){.kind = REQUEST_STOP, .id = reader->id});
     }
 }
 
-void reader_close(struct reader *reader, struct session *session)
+void mqtt_reader_close(struct mqtt_reader *reader, struct session *session)
 {
-    reader_stop(reader, session);
+    mqtt_reader_stop(reader, session);
     block_unref(reader->block);
-    *reader = (struct reader){0};
+    *reader = (struct mqtt_reader){0};
 }
 
-static void begin_slice(struct reader *reader)
+static void begin_slice(struct mqtt_reader *reader)
 {
     int err = slice_next(&reader->slices, &reader->slice);
     assert(err == 0);
 }
 
-void reader_take(struct reader *reader, struct session_item *item)
+void mqtt_reader_take(struct mqtt_reader *reader, struct session_item *item)
 {
     assert(item->head.id == reader->id);
     reader->has_ended |= item->head.kind == DELIVERY_END || item->head.kind == REPLY_ERROR;
@@ -56,7 +56,7 @@ void reader_take(struct reader *reader, struct session_item *item)
     begin_slice(reader);
 }
 
-bool reader_peek(const struct reader *reader, struct read_event *event_out)
+bool mqtt_reader_peek(const struct mqtt_reader *reader, struct read_event *event_out)
 {
     if (!reader->block) {
         return false;
@@ -68,7 +68,8 @@ bool reader_peek(const struct reader *reader, struct read_event *event_out)
     return true;
 }
 
-void reader_pass(struct reader *reader, struct session *session, const struct read_event *event)
+void mqtt_reader_pass(struct mqtt_reader *reader, struct session *session,
+                      const struct read_event *event)
 {
     struct slice *slice = &reader->slice;
     size_t length = event->event.encoded.length;

@@ -7,7 +7,7 @@
 #include "server/session/service.h"
 
 // Zero-initialised is closed.
-struct reader {
+struct mqtt_reader {
     uint64_t id; // of the subscription; 0: closed
     struct block *block;
     size_t credit_bytes;
@@ -23,27 +23,29 @@ struct read_event {
 };
 
 // Submits a SUBSCRIBE, whose credit it sets. Outcomes as session_submit.
-int reader_open(struct reader *reader, struct session *session, struct request *request) MUST_CHECK;
+int mqtt_reader_open(struct mqtt_reader *reader, struct session *session,
+                     struct request *request) MUST_CHECK;
 
 // Stops the subscription. Its END still comes.
-void reader_stop(const struct reader *reader, struct session *session);
+void mqtt_reader_stop(const struct mqtt_reader *reader, struct session *session);
 
 // Stops the subscription, and forgets its events. Its further items must be dropped.
-void reader_close(struct reader *reader, struct session *session);
+void mqtt_reader_close(struct mqtt_reader *reader, struct session *session);
 
-static inline bool reader_is_open(const struct reader *reader)
+static inline bool mqtt_reader_is_open(const struct mqtt_reader *reader)
 {
     return reader->id != 0;
 }
 
-static inline bool reader_is_done(const struct reader *reader)
+static inline bool mqtt_reader_is_done(const struct mqtt_reader *reader)
 {
     return reader->has_ended && !reader->block;
 }
 
 // Takes the block of an item of its subscription, and notes its end.
-void reader_take(struct reader *reader, struct session_item *item);
+void mqtt_reader_take(struct mqtt_reader *reader, struct session_item *item);
 
 // Returns false if there is no event now.
-bool reader_peek(const struct reader *reader, struct read_event *event_out);
-void reader_pass(struct reader *reader, struct session *session, const struct read_event *event);
+bool mqtt_reader_peek(const struct mqtt_reader *reader, struct read_event *event_out);
+void mqtt_reader_pass(struct mqtt_reader *reader, struct session *session,
+                      const struct read_event *event);

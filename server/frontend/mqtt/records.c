@@ -30,7 +30,7 @@ static void drop_held(struct records *records)
 
 void records_deinit(struct device *device)
 {
-    reader_close(&device->records.reader, device->session);
+    mqtt_reader_close(&device->records.reader, device->session);
     version_vector_deinit(&device->records.loaded);
     drop_held(&device->records);
 }
@@ -100,13 +100,13 @@ void records_take(struct device *device, const struct read_event *read)
 bool records_load(struct device *device)
 {
     struct records *records = &device->records;
-    if (reader_is_done(&records->reader)) {
-        reader_close(&records->reader, device->session);
+    if (mqtt_reader_is_done(&records->reader)) {
+        mqtt_reader_close(&records->reader, device->session);
         if (!records->is_read_outdated || records->reads_count == READS_MAX) {
             return true;
         }
     }
-    if (reader_is_open(&records->reader)) {
+    if (mqtt_reader_is_open(&records->reader)) {
         return false;
     }
     char room[SESSION_NAME_BYTES_MAX];
@@ -120,7 +120,7 @@ bool records_load(struct device *device)
     };
     records->reads_count++;
     records->is_read_outdated = false;
-    if (reader_open(&records->reader, device->session, &request) != 0) {
+    if (mqtt_reader_open(&records->reader, device->session, &request) != 0) {
         device_close_for_memory(device); // a session without other requests is not saturated
     }
     return false;
@@ -137,12 +137,12 @@ bool records_take_item(struct device *device, struct session_item *item)
         device_close_for_error(device, head);
         return true;
     }
-    reader_take(&records->reader, item);
+    mqtt_reader_take(&records->reader, item);
     records->is_read_outdated |= head->kind == DELIVERY_MARK && head->mark.kind == MARK_GONE;
     struct read_event read;
-    while (reader_peek(&records->reader, &read)) {
+    while (mqtt_reader_peek(&records->reader, &read)) {
         records_take(device, &read);
-        reader_pass(&records->reader, device->session, &read);
+        mqtt_reader_pass(&records->reader, device->session, &read);
     }
     struct bytes cursor = head->cursor;
     if (head->kind == DELIVERY_END && head->end.reason != END_REACHED) {

@@ -38,14 +38,14 @@ static void drop_doubts(struct delivery *delivery)
 
 void retained_deinit(struct device *device)
 {
-    reader_close(&device->delivery.retained, device->session);
+    mqtt_reader_close(&device->delivery.retained, device->session);
     drop_doubts(&device->delivery);
 }
 
 bool retained_holds_tail(const struct device *device)
 {
     const struct delivery *delivery = &device->delivery;
-    return delivery->wants_retained || reader_is_open(&delivery->retained) ||
+    return delivery->wants_retained || mqtt_reader_is_open(&delivery->retained) ||
            delivery->doubted_bytes >= DOUBTED_BYTES_MAX;
 }
 
@@ -153,7 +153,7 @@ static int open_read(struct device *device, bool is_check)
         .subscribe = {.entries_count = entries.count, .end = END_NOW, .is_latest = true},
     };
     memcpy(request.subscribe.entries, entries.entries, entries.count * sizeof *entries.entries);
-    return reader_open(&device->delivery.retained, device->session, &request);
+    return mqtt_reader_open(&device->delivery.retained, device->session, &request);
 }
 
 static void mark_reading(struct device *device)
@@ -186,7 +186,7 @@ void retained_open(struct device *device)
 {
     struct delivery *delivery = &device->delivery;
     bool is_check = !delivery->wants_retained;
-    if (reader_is_open(&delivery->retained) || (is_check && !is_check_due(device))) {
+    if (mqtt_reader_is_open(&delivery->retained) || (is_check && !is_check_due(device))) {
         return;
     }
     int outcome = open_read(device, is_check);
@@ -194,7 +194,7 @@ void retained_open(struct device *device)
         device_close_for_memory(device);
     } else if (outcome == 0 && !is_check) {
         mark_reading(device);
-    } else if (outcome == 0 && !reader_is_open(&delivery->retained)) {
+    } else if (outcome == 0 && !mqtt_reader_is_open(&delivery->retained)) {
         drop_doubts(delivery);
     }
     delivery->is_checking = is_check;
@@ -246,13 +246,13 @@ bool retained_send(struct device *device, const struct read_event *read, uint64_
 void retained_settle(struct device *device)
 {
     struct delivery *delivery = &device->delivery;
-    if (reader_is_done(&delivery->retained)) {
-        reader_close(&delivery->retained, device->session);
+    if (mqtt_reader_is_done(&delivery->retained)) {
+        mqtt_reader_close(&delivery->retained, device->session);
         if (delivery->is_checking) {
             drop_doubts(delivery);
         }
     }
-    if (!delivery->may_lack_retained || reader_is_open(&delivery->retained) ||
+    if (!delivery->may_lack_retained || mqtt_reader_is_open(&delivery->retained) ||
         delivery->doubted.count > 0 || device->filters.window.retained_count > 0) {
         return;
     }

@@ -7,7 +7,7 @@
 
 enum { PAYLOAD_COPIED_MAX = 4096 };
 
-bool sending_begin(struct sending *sending, struct device *device, const struct reader *reader,
+bool sending_begin(struct sending *sending, struct device *device, const struct mqtt_reader *reader,
                    const struct read_event *read)
 {
     *sending = (struct sending){.reader = reader, .read = *read, .since_ms = UINT64_MAX};

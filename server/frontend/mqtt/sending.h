@@ -6,7 +6,7 @@
 
 // An event, and the filters that take it.
 struct sending {
-    const struct reader *reader;
+    const struct mqtt_reader *reader;
     struct read_event read;
     struct event_message message;
     bool has_filter;
@@ -15,7 +15,7 @@ struct sending {
 };
 
 // Returns false if the event is not a message.
-bool sending_begin(struct sending *sending, struct device *device, const struct reader *reader,
+bool sending_begin(struct sending *sending, struct device *device, const struct mqtt_reader *reader,
                    const struct read_event *read);
 
 // Adds a filter that matches, unless it leaves out the client's own messages.
