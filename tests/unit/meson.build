@@ -202,7 +202,7 @@ unit_tests += {
   'server/frontend/mqtt/codec': {
     'folder': 'server/frontend/mqtt',
     'dependencies': [frontend, model, base],
-    'names': ['filter_set', 'message', 'packet'],
+    'names': ['filter_set', 'message', 'packet', 'topic_filter'],
   },
 }
 
