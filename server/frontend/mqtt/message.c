@@ -332,7 +332,8 @@ bool message_of_event(const struct event *event, struct event_message *message_o
             message.has_expiry = message.has_expiry || parse_seconds(value, &message.expiry_s);
         } else if (is_same_text(attribute.key, KEY_CLIENT)) {
             message.client_id = message.client_id.length > 0 ? message.client_id : value;
-        } else if (!attribute_key_is_system(attribute.key)) {
+        } else if (!attribute_key_is_system(attribute.key) &&
+                   !is_same_text(attribute.key, ATTRIBUTE_TRANSIENT)) {
             message.is_plain = false;
         }
     }
