@@ -110,6 +110,14 @@ static void settle(struct fuzz_node *node)
     service_turn(node->service, node->now);
 }
 
+static void open_connection(struct fuzz_node *node, const struct frontend_ops *ops)
+{
+    const struct frontend_config config = {
+        .service = node->service, .peer_name = "fuzz", .owner = node, .is_local = true};
+    int err = ops->open(&config, &node->frontend);
+    assert(err == 0);
+}
+
 void fuzz_node_open(struct fuzz_node *node, const struct frontend_ops *ops, bool has_cluster)
 {
     const struct identity identity = {.cluster_name = "fuzz",
@@ -127,10 +135,18 @@ void fuzz_node_open(struct fuzz_node *node, const struct frontend_ops *ops, bool
     int err = has_cluster ? cluster_new(node->service, &cluster, &reason) : 0;
     assert(err == 0);
     settle(node);
-    const struct frontend_config config = {
-        .service = node->service, .peer_name = "fuzz", .owner = node, .is_local = true};
-    err = ops->open(&config, &node->frontend);
-    assert(err == 0);
+    open_connection(node, ops);
+}
+
+void fuzz_node_reconnect(struct fuzz_node *node)
+{
+    const struct frontend_ops *ops = node->frontend->ops;
+    ops->close(node->frontend);
+    buffer_clear(&node->unfed);
+    buffer_clear(&node->received);
+    node->wanted = 0;
+    node->has_ended = false;
+    open_connection(node, ops);
 }
 
 void fuzz_node_close(struct fuzz_node *node)

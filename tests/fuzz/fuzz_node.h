@@ -30,6 +30,9 @@ struct fuzz_node {
 void fuzz_node_open(struct fuzz_node *node, const struct frontend_ops *ops, bool has_cluster);
 void fuzz_node_close(struct fuzz_node *node);
 
+// Drops the connection, and opens another one.
+void fuzz_node_reconnect(struct fuzz_node *node);
+
 // Sends bytes in pieces of `piece` bytes, or at once if that is 0, and receives the answers.
 void fuzz_node_send(struct fuzz_node *node, struct bytes bytes, size_t piece);
 

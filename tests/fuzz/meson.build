@@ -17,6 +17,8 @@ fuzz_targets = {
   'glob': [model],
   'http': [fuzz_node],
   'member_event': [model],
+  'mqtt': [fuzz_node],
+  'mqtt_codec': [frontend],
   'msgpack': [client_core],
   'peer': [wire],
   'posting': [storage],
