@@ -200,6 +200,12 @@ void retained_open(struct device *device)
     delivery->is_checking = is_check;
 }
 
+static bool has_passed(const struct filter_set *set, const struct mqtt_filter *filter,
+                       struct event_id id)
+{
+    return version_vector_covers(&set->cursor, id) || version_vector_covers(&filter->start, id);
+}
+
 static bool send_current(struct device *device, struct sending *sending, struct event_id original,
                          uint64_t now_ms)
 {
@@ -209,10 +215,9 @@ static bool send_current(struct device *device, struct sending *sending, struct 
     if (!doubt || event_id_compare(doubt->last_sent, original) == 0) {
         return true;
     }
-    bool is_passed = version_vector_covers(&set->cursor, original);
     for (const struct mqtt_filter *filter = filter_set_next_match(set, NULL, topic); filter;
          filter = filter_set_next_match(set, filter, topic)) {
-        if (is_passed || version_vector_covers(&filter->start, original)) {
+        if (has_passed(set, filter, original)) {
             sending_add_filter(sending, device, filter);
         }
     }
@@ -235,7 +240,9 @@ bool retained_send(struct device *device, const struct read_event *read, uint64_
     struct bytes topic = sending.message.topic;
     for (const struct mqtt_filter *filter = filter_set_next_match(set, NULL, topic); filter;
          filter = filter_set_next_match(set, filter, topic)) {
-        if (filter->is_reading_retained) {
+        // An earlier connection may have missed the values that the tail does not bring any more.
+        if (filter->is_reading_retained &&
+            (filter->is_renewed || has_passed(set, filter, original))) {
             sending_add_filter(&sending, device, filter);
         }
     }

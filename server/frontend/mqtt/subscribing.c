@@ -117,6 +117,7 @@ static int subscribe(struct change *change, const struct packet_filter *wanted)
         (wanted->keeps_retain_flag || device->is_bridge ? FILTER_KEEPS_RETAIN_FLAG : 0) |
         (wants_retained ? FILTER_WANTS_RETAINED : 0);
     filter_set_change(&device->filters, filter, options, change->subscription_id, change->dot);
+    filter->is_renewed |= wants_retained;
     device->delivery.wants_retained |= wants_retained;
     return wanted->qos > 0 ? CODE_GRANTED_QOS_1 : CODE_SUCCESS;
 }
