@@ -17,6 +17,7 @@
 #include "server/session/cluster_view.h"
 #include "server/session/letter.h"
 #include "server/session/node.h"
+#include "server/session/resident.h"
 #include "storage/store.h"
 #include "storage/store_threads.h"
 
@@ -53,8 +54,12 @@ static void drain_requests(struct supervisor *supervisor)
 {
     int64_t earliest_ms = now_ms() + supervisor->stop_delay_ms;
     struct reason fatal;
+    while (now_ms() < earliest_ms && !net_is_fatal(supervisor->net, &fatal)) {
+        (void)poll(NULL, 0, DRAIN_STEP_MS);
+    }
+    node_stop_residents(supervisor->node);
     while (now_ms() < earliest_ms + DRAIN_MS_MAX && !net_is_fatal(supervisor->net, &fatal) &&
-           (now_ms() < earliest_ms || node_requests_under_way(supervisor->node) > 0 ||
+           (node_requests_under_way(supervisor->node) > 0 ||
             lifecycle_is_busy(supervisor->lifecycle))) {
         (void)poll(NULL, 0, DRAIN_STEP_MS);
     }

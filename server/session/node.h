@@ -77,7 +77,8 @@ struct node {
     struct cluster_view view;
     struct member_clocks clocks;
     struct transient_rules transient;
-    atomic_bool is_draining; // told to stop: not ready any more, but still serving
+    atomic_bool is_draining;     // told to stop: not ready any more, but still serving
+    atomic_bool stops_residents; // see resident.h
     pthread_mutex_t why_lock;
     struct reason why_not;            // under why_lock
     struct alarm_set alarms;          // under why_lock: raised by threads other than the loops

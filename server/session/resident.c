@@ -2,6 +2,7 @@
 
 #include <assert.h>
 
+#include "server/session/node.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
 
@@ -46,12 +47,27 @@ void *service_take_resident_ready(struct service *service)
     return container_of(link, struct session, ready_link)->owner;
 }
 
+void node_stop_residents(struct node *node)
+{
+    atomic_store(&node->stops_residents, true);
+    for (uint32_t i = 0; i < node->services_max; i++) {
+        if (node->services[i]) {
+            service_wake(node->services[i]);
+        }
+    }
+}
+
 void service_turn_resident(struct service *service)
 {
+    struct resident *resident = service->resident;
+    if (resident && !resident->has_stopped && atomic_load(&service->node->stops_residents)) {
+        resident->has_stopped = true;
+        resident->stop(resident);
+    }
     if (list_is_empty(&service->ready_resident)) {
         return;
     }
-    service->resident->turn(service->resident);
+    resident->turn(resident);
     if (!list_is_empty(&service->ready_resident)) {
         service_wake(service);
     }

@@ -2,14 +2,19 @@
 // at most one. It runs in the loop's turns, with sessions that have no connection.
 #pragma once
 
+#include <stdbool.h>
+
 #include "proto/base/err.h"
 
+struct node;
 struct service;
 struct session;
 
 struct resident {
     void (*turn)(struct resident *resident); // some of its sessions are ready
+    void (*stop)(struct resident *resident); // the node will shut down in a moment
     void (*free)(struct resident *resident); // closes its sessions; nothing is in the store
+    bool has_stopped;
 };
 
 // The service frees it in the end.
@@ -25,6 +30,9 @@ int session_open_resident(struct service *service, void *owner,
 
 // As service_take_ready, for those sessions.
 void *service_take_resident_ready(struct service *service);
+
+// Makes each loop call its resident's `stop`, while the node still takes produces. Any thread.
+void node_stop_residents(struct node *node);
 
 // Gives the resident its turn if it has work, and asks for another if work is left.
 void service_turn_resident(struct service *service);

@@ -225,7 +225,7 @@ static void serve_own(struct broker *broker)
     await_members(broker);
 }
 
-// The records of a stopping node stay open, and its next run ends them.
+// A record that is still open at the shutdown is ended by the next run.
 static void serve_orphan(struct broker *broker, struct device *device)
 {
     if (!readiness_is_shutting_down(broker->service)) {
@@ -254,6 +254,17 @@ static void turn(struct resident *resident)
     }
 }
 
+// The devices end while their last records and their wills can still be stored.
+static void stop(struct resident *resident)
+{
+    const struct hash_table *devices = &container_of(resident, struct broker, resident)->devices;
+    for (struct hash_node *node = hash_table_walk(devices, NULL); node;
+         node = hash_table_walk(devices, node)) {
+        struct device *device = container_of(node, struct device, node);
+        device_close(device, device_code_of(device, WIRE_SHUTTING_DOWN), TEXT_NODE_STOPPING);
+    }
+}
+
 static void free_broker(struct resident *resident)
 {
     struct broker *broker = container_of(resident, struct broker, resident);
@@ -279,7 +290,7 @@ struct broker *broker_of(struct service *service)
     if (service_resident(service)) {
         broker = container_of(service_resident(service), struct broker, resident);
     } else if ((broker = calloc(1, sizeof *broker)) != NULL) {
-        broker->resident = (struct resident){.turn = turn, .free = free_broker};
+        broker->resident = (struct resident){.turn = turn, .stop = stop, .free = free_broker};
         broker->service = service;
         broker->timer.expired = timer_expired;
         broker->watch_at = broker->recovery.at = service_now(service);

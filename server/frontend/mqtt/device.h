@@ -97,6 +97,7 @@ struct device {
     size_t answer_bytes;   // sent since the output was last empty
     struct packet_receiver receiver;
     uint16_t receive_max;
+    bool is_awaited; // a stopping node waits for its last record
     bool has_connack;
     bool has_session; // it has resumed one
     bool has_subscribed;

@@ -45,9 +45,18 @@ static void wake_namesakes(const struct device *device)
     }
 }
 
+static void set_awaited(struct device *device, bool is_awaited)
+{
+    if (device->is_awaited != is_awaited) {
+        device->is_awaited = is_awaited;
+        readiness_count_request(device_service(device), is_awaited ? 1 : -1);
+    }
+}
+
 void device_free(struct device *device)
 {
     struct broker *broker = device->broker;
+    set_awaited(device, false);
     if (device->is_watched) {
         hash_table_remove(&broker->devices, &device->node);
         wake_namesakes(device);
@@ -186,4 +195,6 @@ void device_turn(struct device *device)
     if (device->state == DEVICE_DELAYING && before != DEVICE_DELAYING) {
         wake_namesakes(device);
     }
+    set_awaited(device, device->is_watched && device->state >= DEVICE_REGISTERING &&
+                            device->state <= DEVICE_ENDING);
 }
