@@ -98,6 +98,7 @@ TABLE = {
     + session("subscription/kept", "subscription/subscription"),
     "server/session/access": PART_OF_SESSION
     + session("call", "timer")
+    + session("metrics")  # the audit log names protocols as the metrics do
     + ["proto/text/calendar.h"],  # times in the log
     "server/session/produce": PART_OF_SESSION
     + ["storage/store.h", "storage/causal/relayed_events.h"]
