@@ -13,6 +13,7 @@ cli_library = static_library(
     'admin/access.c',
     'admin/access_derive.c',
     'admin/clients.c',
+    'admin/mqtt.c',
     'admin/cluster.c',
     'admin/cluster_dots.c',
     'admin/cluster_options.c',

@@ -57,6 +57,7 @@ struct asked {
     char token_text[TOKEN_TEXT_LENGTH + 1];
     struct weir_token token;
     struct weir_client_usage client_usage;
+    struct weir_mqtt_session mqtt_session;
     struct weir_bytes token_produce[RIGHTS_ENTRIES_MAX];
     struct weir_bytes token_consume[RIGHTS_ENTRIES_MAX];
     struct weir_bytes token_read[RIGHTS_ENTRIES_MAX];

@@ -11,6 +11,7 @@
 #include "proto/model/cluster/alarm.h"
 #include "proto/model/cluster/cluster_row.h"
 #include "proto/model/cluster/format.h"
+#include "proto/model/mqtt/session_row.h"
 #include "proto/model/reading/namespace_row.h"
 #include "proto/model/subscriptions/follower.h"
 #include "proto/model/subscriptions/follower_names.h"
@@ -519,7 +520,8 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
     struct bytes rest = asked->rest;
     struct access_event event;
     struct rights rights;
-    if (result->kind != WEIR_RESULT_ACCESS || rest.length == 0 || lists_clients(asked)) {
+    if (result->kind != WEIR_RESULT_ACCESS || rest.length == 0 ||
+        asked->request.access.which != ACCESS_LIST) {
         return WEIR_NOTHING;
     }
     size_t length = rest.length < 4 ? 0 : load_be32(rest.data);
@@ -582,12 +584,41 @@ int weir_result_client(const struct weir_result *result, const struct weir_clien
     return 0;
 }
 
+int weir_result_mqtt_session(const struct weir_result *result,
+                             const struct weir_mqtt_session **session_out)
+{
+    struct asked *asked = asked_of(result);
+    struct session_row row;
+    if (result->kind != WEIR_RESULT_ACCESS || asked->rest.length == 0 ||
+        asked->request.access.which != ACCESS_SESSIONS) {
+        return WEIR_NOTHING;
+    }
+    if (session_row_next(&asked->rest, &row) != 0) {
+        return WEIR_ERR_CORRUPT;
+    }
+    asked->mqtt_session = (struct weir_mqtt_session){
+        .client_id = view(row.client_id),
+        .token = view(row.token),
+        .address = view(row.address),
+        .is_connected = row.is_connected,
+        .actor = row.actor,
+        .since_ms = row.since_ms,
+        .expires_ms = row.expires_ms,
+        .filters_count = row.filters_count,
+    };
+    *session_out = &asked->mqtt_session;
+    return 0;
+}
+
 int weir_result_unreached(const struct weir_result *result, uint16_t *actor_out)
 {
     struct asked *asked = asked_of(result);
     bool is_policy = result->kind == WEIR_RESULT_RETENTION && result->err == 0;
     struct bytes *rest = is_policy ? &asked->reply.retention.unreached : &asked->rest;
-    if ((result->kind != WEIR_RESULT_REMOVED && !is_policy) || rest->length < sizeof *actor_out) {
+    bool is_session =
+        result->kind == WEIR_RESULT_ACCESS && asked->request.access.which == ACCESS_DELETE_SESSION;
+    if ((result->kind != WEIR_RESULT_REMOVED && !is_policy && !is_session) ||
+        rest->length < sizeof *actor_out) {
         return WEIR_NOTHING;
     }
     *actor_out = load_be16(rest->data);

@@ -9,7 +9,9 @@ static_assert(WEIR_ACCESS_LIST == (int)ACCESS_LIST && WEIR_ACCESS_ADD == (int)AC
                   WEIR_ACCESS_CHANGE == (int)ACCESS_CHANGE &&
                   WEIR_ACCESS_REMOVE == (int)ACCESS_REMOVE && WEIR_ACCESS_ON == (int)ACCESS_ON &&
                   WEIR_ACCESS_OFF == (int)ACCESS_OFF && WEIR_ACCESS_SOCKET == (int)ACCESS_SOCKET &&
-                  WEIR_ACCESS_CLIENTS == (int)ACCESS_CLIENTS,
+                  WEIR_ACCESS_CLIENTS == (int)ACCESS_CLIENTS &&
+                  WEIR_ACCESS_SESSIONS == (int)ACCESS_SESSIONS &&
+                  WEIR_ACCESS_DELETE_SESSION == (int)ACCESS_DELETE_SESSION,
               "kinds pass through");
 static_assert(WEIR_SAME_EXPIRY == ACCESS_SAME_EXPIRY, "and so does this");
 
@@ -68,7 +70,7 @@ static int check_action(const struct weir_access_action *action, bool has_rights
 {
     bool is_named = action->kind == WEIR_ACCESS_ADD || action->kind == WEIR_ACCESS_CHANGE ||
                     action->kind == WEIR_ACCESS_REMOVE;
-    if (action->kind > WEIR_ACCESS_CLIENTS) {
+    if (action->kind > WEIR_ACCESS_DELETE_SESSION) {
         return reason_set(reason, ERR_UNSUPPORTED, "libweir %s does not know this action",
                           WEIR_VERSION);
     }
@@ -108,7 +110,7 @@ int weir_access(struct weir *weir, const struct weir_access_action *action,
     if (err == 0) {
         struct request_access *request = &asked->request.access;
         asked->is_once = read.kind != WEIR_ACCESS_LIST && read.kind != WEIR_ACCESS_SOCKET &&
-                         read.kind != WEIR_ACCESS_CLIENTS;
+                         read.kind != WEIR_ACCESS_CLIENTS && read.kind != WEIR_ACCESS_SESSIONS;
         request->which = (enum access_request_kind)read.kind;
         request->expires_ms = read.expires_ms;
         err = asked_keep(asked, bytes_of_text(read.name ? read.name : ""), &request->name);

@@ -47,6 +47,7 @@ model_sources = files(
   'model/events/thin_chunk.c',
   'model/events/version_vector.c',
   'model/mqtt/session_record.c',
+  'model/mqtt/session_row.c',
   'model/numbered/gaps.c',
   'model/numbered/number_page.c',
   'model/numbered/number_range.c',

@@ -228,6 +228,7 @@ node_sources = files(
   'retention/last_wave.c',
   'retention/lost_removals.c',
   'retention/mqtt_folders.c',
+  'retention/mqtt_sessions.c',
   'retention/newest_events.c',
   'retention/pacer.c',
   'retention/parked_copies.c',

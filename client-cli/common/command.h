@@ -70,6 +70,7 @@ extern const struct command command_help;
 extern const struct command command_import;
 extern const struct command command_last;
 extern const struct command command_link;
+extern const struct command command_mqtt;
 extern const struct command command_namespaces;
 extern const struct command command_ping;
 extern const struct command command_produce;

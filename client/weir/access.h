@@ -21,8 +21,10 @@ enum weir_access_kind {
     WEIR_ACCESS_REMOVE = 3, // for good
     WEIR_ACCESS_ON = 4,     // from now on, all clients of the cluster need a token
     WEIR_ACCESS_OFF = 5,
-    WEIR_ACCESS_SOCKET = 6,  // where the Unix socket of the connected node is
-    WEIR_ACCESS_CLIENTS = 7, // that node's connections and bytes by token: weir_result_client
+    WEIR_ACCESS_SOCKET = 6,   // where the Unix socket of the connected node is
+    WEIR_ACCESS_CLIENTS = 7,  // that node's connections and bytes by token: weir_result_client
+    WEIR_ACCESS_SESSIONS = 8, // a page of the MQTT sessions: weir_result_mqtt_session
+    WEIR_ACCESS_DELETE_SESSION = 9, // see weir_result_unreached; WEIR_ERR_NOT_FOUND
 };
 
 #define WEIR_SAME_EXPIRY UINT64_MAX
@@ -32,7 +34,8 @@ struct weir_access_action {
     size_t size;
     enum weir_access_kind kind;
     const char *name; // of the token, for ADD, CHANGE, REMOVE: 1 to 64 letters, digits, '.', '_'
-                      // and '-'
+                      // and '-'. DELETE_SESSION: the client id. SESSIONS: NULL for the first page,
+                      // or the `text` of the last answer
     // For ADD and CHANGE. Rights are names ("/orders/7") and whole subtrees ("/orders/**", "**"),
     // at most 32 each. In a name, a backslash precedes each of * ? [ and itself.
     const char *const *produce; // where it may produce to
@@ -58,9 +61,9 @@ struct weir_access_action {
 
 // Asks about tokens, or changes them, on all nodes of the cluster. The client must be an
 // administrator: by its token, or on the node's Unix socket as the node's user or root. Only SOCKET
-// needs no rights, but the same machine, and CLIENTS needs the right to monitor. These two and LIST
-// only read. The others are never repeated: their result is WEIR_ERR_CLOSED if the connection was
-// lost before they were sent, and WEIR_ERR_UNKNOWN if it was lost before the answer.
+// needs no rights, but the same machine, and CLIENTS and SESSIONS need the right to monitor. These
+// and LIST only read. The others are never repeated: their result is WEIR_ERR_CLOSED if the
+// connection was lost before they were sent, and WEIR_ERR_UNKNOWN if it was lost before the answer.
 // WEIR_ERR_DENIED: the client may not do this, or it cannot be done; the text says why.
 WEIR_API int weir_access(struct weir *weir, const struct weir_access_action *action,
                          const struct weir_request_options *options,
@@ -70,7 +73,8 @@ struct weir_access_answer {
     bool is_on;             // clients need a token
     const char *token;      // ADD: the new token, which no later answer has; otherwise NULL
     struct weir_bytes text; // for people: what was done, and which nodes know it. SOCKET: the path;
-                            // empty: there is no socket, or the client is on another machine
+                            // empty: there is no socket, or the client is on another machine.
+                            // SESSIONS: names the next page; empty after the last
     uint64_t clients_omitted; // CLIENTS: tokens beyond the 1,000 busiest
 };
 
@@ -111,6 +115,23 @@ struct weir_client_usage {
 // ACCESS, from CLIENTS: takes the next token, like weir_result_event. The busiest comes first.
 WEIR_API int weir_result_client(const struct weir_result *result,
                                 const struct weir_client_usage **usage_out) WEIR_MUST_CHECK;
+
+// An MQTT session that is connected, or that its client can resume. Times are UTC.
+struct weir_mqtt_session {
+    struct weir_bytes client_id;
+    struct weir_bytes token;   // its name; empty: none
+    struct weir_bytes address; // of the client
+    bool is_connected;
+    uint16_t actor;      // of the node that has or had the connection
+    uint64_t since_ms;   // when that connection began, or ended
+    uint64_t expires_ms; // 0 while it is connected
+    uint32_t filters_count;
+};
+
+// ACCESS, from SESSIONS: takes the next session, like weir_result_event. The order has no meaning,
+// and a page may be empty although another follows.
+WEIR_API int weir_result_mqtt_session(const struct weir_result *result,
+                                      const struct weir_mqtt_session **session_out) WEIR_MUST_CHECK;
 
 #ifdef __cplusplus
 }

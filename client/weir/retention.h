@@ -95,6 +95,7 @@ struct weir_removed {
 // REMOVED: takes the actor of the next member that the node did not reach. That member serves the
 // events until it is back, and events that only it holds are not removed. WEIR_NOTHING: no more.
 // RETENTION: the same for members that may still follow the policy that was replaced or deleted.
+// ACCESS, from DELETE_SESSION: the same for members that may still have the session.
 WEIR_API int weir_result_unreached(const struct weir_result *result,
                                    uint16_t *actor_out) WEIR_MUST_CHECK;
 

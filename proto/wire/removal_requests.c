@@ -115,5 +115,6 @@ bool request_is_irreversible(const struct request *request)
            (kind == REQUEST_NUMBERED && request->numbered.steps.length > 0) || // they may trim
            (kind == REQUEST_RETENTION && request->retention.which != RETENTION_LIST) ||
            (kind == REQUEST_CLUSTER && request->cluster.which > CLUSTER_VERIFY) ||
-           (kind == REQUEST_ACCESS && request->access.which == ACCESS_REMOVE);
+           (kind == REQUEST_ACCESS && (request->access.which == ACCESS_REMOVE ||
+                                       request->access.which == ACCESS_DELETE_SESSION));
 }

@@ -589,7 +589,7 @@ static uint32_t unpack_subscriptions_tail(struct unpack *unpack, uint32_t more,
 static void unpack_access(struct unpack *unpack, struct request_access *access)
 {
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > ACCESS_CLIENTS) {
+    if (which > ACCESS_DELETE_SESSION) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }

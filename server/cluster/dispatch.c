@@ -41,7 +41,7 @@ static int route_call(struct cluster *cluster, struct call *call)
         member_waits_take_call(&cluster->member_waits, call);
         return 1;
     }
-    switch (route) {
+    switch (request_is_about_mqtt(&call->request) ? ROUTE_RETENTION : route) {
     case ROUTE_CONSUMER:
         attachments_take_letter(cluster->attachments, &call->letter);
         return 1;

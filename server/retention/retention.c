@@ -28,6 +28,7 @@ int retention_new(struct service *service, const struct replica *replica, struct
     list_init(&retention->trees);
     list_init(&retention->erases);
     list_init(&retention->unparks);
+    list_init(&retention->session_walks);
     list_init(&retention->policies.entries);
     list_init(&retention->enforcements);
     list_init(&retention->policy_requests);
@@ -53,6 +54,7 @@ void retention_free(struct retention *retention)
     }
     assert(retention->removes_count == 0 && list_is_empty(&retention->policy_requests));
     assert(list_is_empty(&retention->erases) && list_is_empty(&retention->unparks));
+    assert(list_is_empty(&retention->session_walks));
     policies_deinit(retention);
     mqtt_folders_deinit(retention);
     done_histories_deinit(retention);
@@ -118,6 +120,8 @@ void retention_take_request(struct retention *retention, struct call *call)
         take_removal(retention, call);
     } else if (call->request.kind == REQUEST_ERASE) {
         erases_take_request(retention, call);
+    } else if (request_is_about_mqtt(&call->request)) {
+        mqtt_sessions_take_request(retention, call);
     } else {
         policy_requests_take(retention, call);
     }
@@ -132,6 +136,7 @@ void retention_turn(struct retention *retention, bool is_repairing)
     removes_turn(retention);
     tree_removals_turn(retention);
     erases_turn(retention);
+    mqtt_sessions_turn(retention);
     keeper_clock_turn(retention);
     if (!is_repairing) { // the damage ends before the loop has read the chunk
         policies_turn(retention);

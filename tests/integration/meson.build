@@ -200,6 +200,9 @@ integration_tests = {
     'prometheus': 300,
     'refusals': 60,
   },
+  'mqtt': {
+    'mqtt_operator': 180,
+  },
   'node': {
     'bad_input': 180,
     'crowding': 120,

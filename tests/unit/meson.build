@@ -50,6 +50,7 @@ unit_tests += {
       'events/thin_chunk',
       'events/version_vector',
       'mqtt/session_record',
+      'mqtt/session_row',
       'numbered/numbered',
       'numbered/timer',
       'numbered/trimmed',
@@ -330,7 +331,7 @@ unit_tests += {
   },
   'server/retention': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['done_history', 'expiry', 'histogram', 'keeper', 'missing_changes', 'mqtt_folders', 'newest_events', 'pacer', 'parked', 'policies', 'slow_clock', 'superseded', 'timestamps'],
+    'names': ['done_history', 'expiry', 'histogram', 'keeper', 'missing_changes', 'mqtt_folders', 'mqtt_sessions', 'newest_events', 'pacer', 'parked', 'policies', 'slow_clock', 'superseded', 'timestamps'],
     'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
   },
   'server/cluster/failing': {

@@ -397,6 +397,7 @@ const struct denial *access_refuses(const struct session *session, const struct 
     enum request_permission permission = request_type_of(request->kind)->permission;
     bool is_monitoring =
         (request->kind == REQUEST_ACCESS && request->access.which == ACCESS_CLIENTS) ||
+        (request->kind == REQUEST_ACCESS && request->access.which == ACCESS_SESSIONS) ||
         (request->kind == REQUEST_RETENTION && request->retention.which == RETENTION_LIST) ||
         (request->kind == REQUEST_CLUSTER && request->cluster.which == CLUSTER_STATUS);
     bool is_socket_path = request->kind == REQUEST_ACCESS && request->access.which == ACCESS_SOCKET;
@@ -496,7 +497,7 @@ static int refuse_filter(const struct session *session, struct reason *reason)
         return reason_set(
             reason, ERR_DENIED,
             "events of " ACCESS_NAMESPACE " are for members only: use weir access. "
-            "So are the records of timers and of MQTT sessions: use weir timers or weir clients");
+            "So are the records of timers and of MQTT sessions: use weir timers or weir mqtt");
     }
     int err = access_append_entries(session, ", ", &names);
     bool is_short = err == 0 && names.length > 0 && names.length <= REASON_LENGTH_MAX / 2;

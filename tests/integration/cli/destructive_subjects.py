@@ -18,6 +18,7 @@ from harness.backups import generations, verified
 from harness.cluster import Member
 from harness.connectors import once, sqlite_rows
 from harness.http_requests import ask, post
+from harness.mqtt import persistent
 from harness.resp_client import Resp
 from harness.webhook_server import Webhook
 from harness.weir_test import Result, expect, wait_until
@@ -136,6 +137,21 @@ class Token(Subject):
                 rights = [right for right in ("consume", "produce", "monitor") if token.get(right)]
                 return " ".join(rights + ["expires"] * bool(token.get("expires")))
         return "none"
+
+
+class Device(Subject):
+    """An MQTT session is offline."""
+
+    untouched = "abcdz, offline"
+
+    def prepare(self) -> None:
+        super().prepare()
+        persistent(self.node.port, self.name).disconnect()
+
+    def left(self, node: Node) -> str:
+        sessions = node.weir("mqtt", "sessions", "--output", "json").json_lines()
+        state = next((s["state"] for s in sessions if s["client_id"] == self.name), "no session")
+        return f"{super().left(node)}, {state}"
 
 
 class Jobs(Subject):

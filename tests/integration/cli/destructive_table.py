@@ -19,6 +19,7 @@ from destructive_subjects import (
     Archive,
     Backup,
     CursorFile,
+    Device,
     ExportFile,
     Group,
     Imported,
@@ -188,6 +189,8 @@ POSITIONS = [
         "XGROUP SETID {ns} g $", "missing", twice="zero", at_once="done done|zero"),
     Row(Group, "XGROUP DELCONSUMER {ns} g w", "done: abcd, to do bcd",
         "XGROUP DELCONSUMER {ns} g v", "zero", twice="zero", at_once="done zero"),
+    Row(Device, "weir mqtt delete {name}", "done: abcdz, no session",
+        "weir mqtt delete {name}*", "missing", **OF_ONE_THING, down="partial"),
 ]
 
 COPIES = [
@@ -293,7 +296,7 @@ ROWS = EVENTS + TIMERS + SETTINGS + POSITIONS + COPIES + LINKS + CONNECTORS + ME
 HARMLESS = {
     "only reads": """
         weir get, weir last, weir trace, weir namespaces, weir status, weir ping, weir help,
-        weir version, weir clients,
+        weir version, weir clients, weir mqtt sessions,
         weir followers, weir top, weir run list, weir timers list, weir timers show,
         weir completion, weir blob get, weir subscriptions list, weir subscriptions show,
         weir retention list, weir cluster status, weir cluster verify, weir access list,

@@ -291,7 +291,7 @@ static void sample_produce(struct sample *sample, struct request_produce *produc
 static void sample_access(struct sample *sample, struct request_access *access)
 {
     *access = (struct request_access){
-        .which = (enum access_request_kind)random_below(&sample->random, ACCESS_CLIENTS + 1),
+        .which = (enum access_request_kind)random_below(&sample->random, ACCESS_DELETE_SESSION + 1),
         .name = bytes_up_to(sample, 64),
         .rights = bytes_up_to(sample, 300),
         .expires_ms = number(sample, 64),
