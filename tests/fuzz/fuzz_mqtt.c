@@ -75,7 +75,8 @@ static void finish_connection(struct fuzz_node *node, const struct fuzz_device *
         fuzz_node_pass_ms(node, SHORT_MS);
     }
     size_t answers = check_received(buffer_bytes(&node->received), &device->receiver);
-    assert(answers <= device->requests || device->is_unruly);
+    // A connection that is too slow with its CONNECT gets a CONNACK too.
+    assert(answers <= (device->requests > 0 ? device->requests : 1) || device->is_unruly);
     if (!node->has_ended && !device->is_unruly && device->receiver.packet_bytes_max == UINT32_MAX) {
         assert(answers == device->requests);
         assert(FRONTEND_MQTT.is_idle(node->frontend));
