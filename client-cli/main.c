@@ -27,7 +27,6 @@ static const struct command *const commands[] = {
     &command_get,        &command_last,          &command_trace,  &command_blob,
     &command_namespaces, &command_subscriptions, &command_exec,   &command_request,
     &command_serve,      &command_run,           &command_status, &command_followers,
-    &command_top,        &command_clients,       &command_mqtt,   &command_cluster,
     &command_access,     &command_retention,     &command_rm,     &command_link,
     &command_project,    &command_connect,       &command_backup, &command_restore,
     &command_export,     &command_import,        &command_ping,   &command_bench,

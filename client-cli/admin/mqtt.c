@@ -221,7 +221,7 @@ static int run_mqtt(struct cli *cli, int argc, char **argv)
 const struct command command_mqtt = {
     .name = "mqtt",
     .summary = "list and delete the sessions of MQTT devices",
-    .task = TASK_OPERATE,
+    .task = TASK_WORK,
     .syntax = &mqtt_syntax,
     .run = run_mqtt,
 };
