@@ -23,14 +23,15 @@ static volatile sig_atomic_t signal_received;
 static int wake_fd = -1;
 
 static const struct command *const commands[] = {
-    &command_produce,    &command_transact,      &command_timers, &command_consume,
-    &command_get,        &command_last,          &command_trace,  &command_blob,
-    &command_namespaces, &command_subscriptions, &command_exec,   &command_request,
-    &command_serve,      &command_run,           &command_status, &command_followers,
-    &command_access,     &command_retention,     &command_rm,     &command_link,
-    &command_project,    &command_connect,       &command_backup, &command_restore,
-    &command_export,     &command_import,        &command_ping,   &command_bench,
-    &command_completion, &command_version,       &command_help,   NULL,
+    &command_produce,    &command_transact,      &command_timers,  &command_consume,
+    &command_get,        &command_last,          &command_trace,   &command_blob,
+    &command_namespaces, &command_subscriptions, &command_exec,    &command_request,
+    &command_serve,      &command_run,           &command_mqtt,    &command_status,
+    &command_followers,  &command_top,           &command_clients, &command_cluster,
+    &command_access,     &command_retention,     &command_rm,      &command_link,
+    &command_project,    &command_connect,       &command_backup,  &command_restore,
+    &command_export,     &command_import,        &command_ping,    &command_bench,
+    &command_completion, &command_version,       &command_help,    NULL,
 };
 
 static void on_signal(int number)
