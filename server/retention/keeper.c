@@ -8,6 +8,7 @@
 #include "proto/base/planted.h"
 #include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
+#include "storage/mqtt_use.h"
 
 enum {
     ROUND_MS = 500,
@@ -21,6 +22,25 @@ enum {
 };
 
 // --- Policies ------------------------------------------------------------------------------------
+
+// Without memory, the next turn tries again.
+static void add_built_in_policies(struct retention *retention)
+{
+    static const char *const PATTERNS[MQTT_FOLDERS_COUNT] = {RETAINED_PREFIX "**",
+                                                             SESSIONS_PREFIX "**"};
+    for (size_t i = 0; i < MQTT_FOLDERS_COUNT; i++) {
+        struct enforcement **folder = &retention->keeper.built_in[i];
+        if (*folder || !store_has_mqtt(retention->service->node->store)) {
+            continue;
+        }
+        const struct policy policy = {
+            .glob = bytes_of_text(PATTERNS[i]), .dots = DOTS_MATCHED_BUT_LINKS, .last = 1};
+        if (enforcement_new(retention, &policy, false, folder) == 0) {
+            (*folder)->is_built_in = true;
+            list_append(&retention->enforcements, &(*folder)->link);
+        }
+    }
+}
 
 static bool has_policies(const struct retention *retention)
 {
@@ -351,6 +371,7 @@ void keeper_turn(struct retention *retention)
 {
     struct keeper *keeper = &retention->keeper;
     struct service *service = retention->service;
+    add_built_in_policies(retention);
     if (retention->is_over || (keeper->stage == KEEPER_RESTING && !is_wanted(retention))) {
         keeper->is_scheduled = false;
         keeper->postponements = 0;
@@ -404,6 +425,9 @@ void keeper_init(struct retention *retention)
 void keeper_deinit(struct retention *retention)
 {
     timer_clear(&retention->service->timers, &retention->keeper.timer);
+    for (size_t i = 0; i < MQTT_FOLDERS_COUNT; i++) {
+        enforcement_free(retention->keeper.built_in[i]);
+    }
     expiry_end_pass(retention);
     drop_count(&retention->keeper);
     event_writer_deinit(&retention->keeper.writer);

@@ -1,5 +1,5 @@
-// Each folder has a built-in policy with `last` 1. It is not an event, so nobody lists or changes
-// it. Its removals have exact names, which no reader of ordinary names is told of.
+// Each folder has a built-in policy with `last` 1 (keeper.c). It is not an event, so nobody lists
+// or changes it. Its removals have exact names, which no reader of ordinary names is told of.
 //
 // Only the writer of a namespace's newest event removes the older ones. The removal then follows
 // that event in its strand: no node gets the removal first, and no seal can cut off the event
@@ -7,36 +7,7 @@
 
 #include "server/retention/mqtt_folders.h"
 
-#include "server/retention/enforcement.h"
 #include "server/retention/retention_state.h"
-#include "storage/mqtt_use.h"
-
-static const char *const PATTERNS[MQTT_FOLDERS_COUNT] = {RETAINED_PREFIX "**",
-                                                         SESSIONS_PREFIX "**"};
-
-// Without memory, the next turn tries again.
-void mqtt_folders_turn(struct retention *retention)
-{
-    for (size_t i = 0; i < MQTT_FOLDERS_COUNT; i++) {
-        struct enforcement **folder = &retention->mqtt_folders[i];
-        if (*folder || !store_has_mqtt(retention->service->node->store)) {
-            continue;
-        }
-        const struct policy policy = {
-            .glob = bytes_of_text(PATTERNS[i]), .dots = DOTS_MATCHED_BUT_LINKS, .last = 1};
-        if (enforcement_new(retention, &policy, false, folder) == 0) {
-            (*folder)->is_built_in = true;
-            list_append(&retention->enforcements, &(*folder)->link);
-        }
-    }
-}
-
-void mqtt_folders_deinit(struct retention *retention)
-{
-    for (size_t i = 0; i < MQTT_FOLDERS_COUNT; i++) {
-        enforcement_free(retention->mqtt_folders[i]);
-    }
-}
 
 static bool is_other_node(const struct replica_member *member)
 {

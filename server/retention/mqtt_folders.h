@@ -7,10 +7,6 @@
 
 struct retention;
 
-// Begins to enforce the folders once the log has an event of them.
-void mqtt_folders_turn(struct retention *retention);
-void mqtt_folders_deinit(struct retention *retention);
-
 // Whether this node is the one to remove the events that `newest` has replaced.
 bool mqtt_folders_may_trim(const struct retention *retention, struct event_id newest);
 

@@ -5,7 +5,6 @@
 #include "proto/model/removal/policy.h"
 #include "proto/model/subscriptions/subscription_event.h"
 #include "server/durable/progress.h"
-#include "server/retention/mqtt_folders.h"
 #include "server/retention/retention_state.h"
 
 static uint64_t correct_timestamp(void *context, struct event_id id, uint64_t timestamp_ms)
@@ -56,7 +55,6 @@ void retention_free(struct retention *retention)
     assert(list_is_empty(&retention->erases) && list_is_empty(&retention->unparks));
     assert(list_is_empty(&retention->session_walks));
     policies_deinit(retention);
-    mqtt_folders_deinit(retention);
     done_histories_deinit(retention);
     keeper_deinit(retention);
     parked_copies_deinit(retention);
@@ -145,7 +143,6 @@ void retention_turn(struct retention *retention, bool is_repairing)
     transient_watch_turn(retention);
     policy_requests_turn(retention);
     done_histories_turn(retention);
-    mqtt_folders_turn(retention);
     keeper_turn(retention);
     pacer_turn(retention);
 }

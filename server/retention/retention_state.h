@@ -102,6 +102,7 @@ struct keeper {
     size_t duty;
     size_t writing_duty;         // the duty that filled the writer
     struct enforcement *current; // of the policy that made the last step; may be NULL
+    struct enforcement *built_in[MQTT_FOLDERS_COUNT]; // for MQTT's folders; NULL until needed
     struct event_writer writer;
     int write_error;               // of the last append
     struct unfinished *unfinished; // the count for the removals in the writer, or NULL
@@ -207,9 +208,8 @@ struct retention {
     struct superseded superseded;
     struct policies policies;
     struct unlogged_policies unlogged;
-    struct list_node enforcements;                        // one for each policy in force
-    struct list_node policy_requests;                     // under way
-    struct enforcement *mqtt_folders[MQTT_FOLDERS_COUNT]; // also in that list; NULL until needed
+    struct list_node enforcements;    // one for each policy in force, and the built-in ones
+    struct list_node policy_requests; // under way
     struct done_histories done_histories;
     struct keeper keeper;
     struct pacer pacer;

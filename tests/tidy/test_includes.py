@@ -77,6 +77,7 @@ TABLE = {
     + removal("removed_names", "ttl_list"),
     "storage/removal": PART_OF_LOG
     + ["storage/index/calendar.h"]  # the names under which the index has timers
+    + ["storage/mqtt_use.h"]
     + ["storage/indexer/indexer.h", "storage/read/index_choice.h", "storage/read/passage.h"],
     "storage/disk": BASE,
     "storage/index": MODEL
@@ -127,6 +128,7 @@ TABLE = {
     + ["replication/spread.h"]
     + ["server/durable/progress.h"]  # policies ask what the subscriptions have finished
     + ["storage/timers_query.h"]  # a removal counts the timers that it takes
+    + ["storage/mqtt_use.h"]
     + ["storage/row_lookup.h"],  # a removal asks whether a namespace exists
     "server/cluster": MODEL
     + [
