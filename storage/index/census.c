@@ -68,29 +68,47 @@ int index_count_names(struct index *index)
     return result < 0 ? result : 0;
 }
 
-static int count_system_names(struct index *index)
+static int load_system_names(struct index *index)
 {
-    struct system_names *system = &index->system_names;
     struct disk_iterator *iterator;
     int err = disk_iterator_open(index->disk, INDEX_NAMESPACES, DISK_READ_POINT, &iterator);
     if (err != 0) {
         return err;
     }
-    system->count = 0;
     for (disk_iterator_seek(iterator, bytes_of_text("/$"));
-         disk_iterator_is_valid(iterator) && namespace_is_system(disk_iterator_key(iterator));
+         err == 0 && disk_iterator_is_valid(iterator) &&
+         namespace_is_system(disk_iterator_key(iterator));
          disk_iterator_next(iterator)) {
         uint32_t number;
         if (index_number_decode(disk_iterator_value(iterator), &number) == 0 &&
             number < index_namespaces_count(index)) {
-            system->count += !emptied_has(&index->emptied, number);
-            system->numbers_end = number < system->numbers_end ? system->numbers_end : number + 1;
+            err = system_names_add(&index->system_names, number);
         }
     }
-    err = disk_iterator_status(iterator);
+    err = err ? err : disk_iterator_status(iterator);
     disk_iterator_close(iterator);
-    system->is_stale = err != 0;
+    index->system_names.has_stored = err == 0;
     return err;
+}
+
+// MQTT gives the system a name for each client and retained topic, so the disk is read only once.
+static int count_system_names(struct index *index)
+{
+    struct system_names *system = &index->system_names;
+    int err = system->has_stored ? 0 : load_system_names(index);
+    if (err) {
+        return err;
+    }
+    const uint64_t names = index_namespaces_count(index);
+    system->count = 0;
+    for (size_t at = 0; at < system->bits.length; at++) {
+        for (unsigned bits = system->bits.data[at]; bits != 0; bits &= bits - 1) {
+            uint32_t number = (uint32_t)at * 8 + (unsigned)__builtin_ctz(bits);
+            system->count += number < names && !emptied_has(&index->emptied, number);
+        }
+    }
+    system->is_stale = false;
+    return 0;
 }
 
 int index_count_system_names(struct index *index, uint64_t *count_out)

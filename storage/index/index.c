@@ -98,6 +98,7 @@ static int begin_at_state(struct index *index)
     index->numbering++;
     index->known_is_complete = index->state.names == 0;
     index->has_later_names = true;
+    buffer_deinit(&index->system_names.bits);
     index->system_names = (struct system_names){.is_stale = true};
     emptied_clear(&index->emptied);
     int err = index_sheet_load(index);
@@ -322,6 +323,7 @@ void index_close(struct index *index)
     buffer_deinit(&index->number_value);
     buffer_deinit(&index->census.next);
     index_rows_deinit(&index->rows);
+    buffer_deinit(&index->system_names.bits);
     emptied_deinit(&index->emptied);
     attribute_index_deinit(&index->attributes);
     struct part_scratch *scratch = &index->scratch;

@@ -175,8 +175,13 @@ struct name_census {
 struct system_names {
     uint64_t count;
     uint32_t numbers_end; // every system name has a lower number
+    struct buffer bits;   // one for each number, set if its name is the system's
+    bool has_stored;      // `bits` includes the names that the disk had at the beginning
     bool is_stale;
 };
+
+// Notes that this number is of a system name. ERR_MEMORY.
+int system_names_add(struct system_names *system, uint32_t number) MUST_CHECK;
 
 enum { EMPTIED_PAGE_BITS = 20, EMPTIED_PAGES = 1 << (32 - EMPTIED_PAGE_BITS) };
 

@@ -35,6 +35,22 @@ static int find_on_disk(struct index *index, struct bytes name, uint32_t *number
     return result;
 }
 
+int system_names_add(struct system_names *system, uint32_t number)
+{
+    struct buffer *bits = &system->bits;
+    if (number / 8 >= bits->length) {
+        size_t missing = number / 8 + 1 - bits->length;
+        if (buffer_reserve(bits, missing)) {
+            return ERR_MEMORY;
+        }
+        memset(bits->data + bits->length, 0, missing);
+        bits->length += missing;
+    }
+    bits->data[number / 8] |= (uint8_t)(1u << number % 8);
+    system->numbers_end = number < system->numbers_end ? system->numbers_end : number + 1;
+    return 0;
+}
+
 static int add_fresh(struct index *index, struct bytes name, const struct hash128 *hash,
                      uint32_t *number_out)
 {
@@ -52,10 +68,7 @@ static int add_fresh(struct index *index, struct bytes name, const struct hash12
     memcpy(names->data + names->length + 2, name.data, name.length);
     names->length += 2 + name.length;
     *number_out = index->names_next++;
-    if (namespace_is_system(name)) {
-        index->system_names.numbers_end = index->names_next;
-    }
-    return 0;
+    return namespace_is_system(name) ? system_names_add(&index->system_names, *number_out) : 0;
 }
 
 static int delete_later_names(struct index *index, struct disk_iterator *names)
