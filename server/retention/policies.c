@@ -265,11 +265,6 @@ void policies_turn(struct retention *retention)
     }
 }
 
-bool policies_are_known(const struct retention *retention)
-{
-    return retention->policies.has_read_log && !retention->policies.is_refolding;
-}
-
 bool policies_is_paused(const struct retention *retention, const struct enforcement *enforcement)
 {
     return !enforcement->is_built_in &&

@@ -313,7 +313,11 @@ void policies_turn(struct retention *retention);
 void policies_raise_alarm(const struct retention *retention, struct alarm_set *set);
 
 // Returns false while a change of a policy may be in the log and unread.
-bool policies_are_known(const struct retention *retention);
+static inline bool policies_are_known(const struct retention *retention)
+{
+    return retention->policies.has_read_log && !retention->policies.is_refolding;
+}
+
 // Whether a change that was lost without a copy may have replaced this policy.
 bool policies_is_paused(const struct retention *retention, const struct enforcement *enforcement);
 
