@@ -284,6 +284,7 @@ integration_tests = {
     'erasure': 240,
     'gone': 120,
     'gone_numbers': 120,
+    'mqtt_folders': 120,
     'notices': 300,
     'notices_retired': 300,
     'policies': 120,
