@@ -108,6 +108,19 @@ int filter_set_reach(struct filter_set *set, const struct version_vector *positi
     return FILTER_SET_REWOUND;
 }
 
+int filter_set_catch_up(struct filter_set *set)
+{
+    const struct mqtt_filter *filter = filter_set_next(set, NULL);
+    OWNED_VECTOR lowest = {0};
+    if (filter && version_vector_copy(&lowest, &filter->start)) {
+        return ERR_MEMORY;
+    }
+    for (; filter; filter = filter_set_next(set, filter)) {
+        version_vector_cut(&lowest, &filter->start);
+    }
+    return version_vector_merge(&set->cursor, &lowest);
+}
+
 // --- Changes -----------------------------------------------------------------------------------
 
 struct mqtt_filter *filter_set_add(struct filter_set *set, struct bytes text,
@@ -206,12 +219,18 @@ static int merge_filter(struct merge *merge, const struct record_filter *theirs)
     if (own) {
         own->is_in_record = true;
     }
+    OWNED_VECTOR position = {0};
+    if (decode_vector(theirs->start, &position) ||
+        version_vector_merge(&position, &merge->cursor)) {
+        return ERR_MEMORY;
+    }
+    if (own && event_id_compare(own->dot, theirs->dot) == 0) {
+        return version_vector_merge(&own->start, &position);
+    }
     if (version_vector_covers(&set->seen, theirs->dot)) {
         return 0;
     }
-    OWNED_VECTOR position = {0};
-    if (decode_vector(theirs->start, &position) || filter_set_reach(set, &merge->cursor) < 0 ||
-        version_vector_merge(&position, &merge->cursor)) {
+    if (filter_set_reach(set, &merge->cursor) < 0) {
         return ERR_MEMORY;
     }
     if (own && !version_vector_covers(&merge->seen, own->dot)) {
@@ -250,9 +269,7 @@ int filter_set_merge(struct filter_set *set, const struct session_record *record
     if (decode_vector(record->seen, &merge.seen) || decode_vector(record->cursor, &merge.cursor)) {
         return ERR_MEMORY;
     }
-    if (version_vector_includes(&set->seen, &merge.seen)) {
-        return 0;
-    }
+    bool has_changes = !version_vector_includes(&set->seen, &merge.seen);
     uint64_t own = version_vector_get(&set->seen, actor);
     uint64_t theirs = version_vector_get(&merge.seen, actor);
     uint64_t last = own > theirs ? own : theirs;
@@ -264,12 +281,12 @@ int filter_set_merge(struct filter_set *set, const struct session_record *record
             return ERR_MEMORY;
         }
     }
-    remove_unsubscribed(set, &merge.seen);
+    remove_unsubscribed(set, has_changes ? &merge.seen : &(struct version_vector){0});
     if (version_vector_merge(&set->seen, &merge.seen) ||
         (merge.needs_new_dot && version_vector_raise(&set->seen, actor, merge.new_dot.counter))) {
         return ERR_MEMORY;
     }
-    return FILTER_SET_MERGED;
+    return has_changes ? FILTER_SET_MERGED : 0;
 }
 
 int filter_set_discard(struct filter_set *set, const struct session_record *record)

@@ -75,6 +75,9 @@ bool filter_set_has_room(const struct filter_set *set, struct bytes text);
 enum { FILTER_SET_REWOUND = 1 };
 int filter_set_reach(struct filter_set *set, const struct version_vector *position) MUST_CHECK;
 
+// Raises the cursor past the events that no filter needs. ERR_MEMORY.
+int filter_set_catch_up(struct filter_set *set) MUST_CHECK;
+
 // Adds a filter without options, at a position that was reached. Returns NULL without memory.
 struct mqtt_filter *filter_set_add(struct filter_set *set, struct bytes text,
                                    const struct version_vector *position);
@@ -86,9 +89,9 @@ void filter_set_remove(struct filter_set *set, struct mqtt_filter *filter);
 int filter_set_make_dot(struct filter_set *set, uint16_t actor, uint64_t now_ms,
                         struct event_id *dot_out) MUST_CHECK;
 
-// Takes over the changes that the record knows and the set does not. That can make a dot of this
-// actor, so the set must have the actor's own last record before any other. Returns
-// FILTER_SET_MERGED if there were some, 0, or ERR_MEMORY.
+// Takes over the record's progress, and the changes that the set does not know. That can make a dot
+// of this actor, so the set must have the actor's own last record before any other. Returns
+// FILTER_SET_MERGED if there were such changes, 0, or ERR_MEMORY.
 enum { FILTER_SET_MERGED = 1 };
 int filter_set_merge(struct filter_set *set, const struct session_record *record, uint16_t actor,
                      uint64_t now_ms) MUST_CHECK;

@@ -190,16 +190,31 @@ static int merge_held(struct device *device, bool is_own)
     return 0;
 }
 
+// A session that has ended here may have gone on beyond a cut, so only its known connections count
+// as over. ERR_MEMORY.
+static int pass_over(struct device *device, const struct session_record *record)
+{
+    struct records *records = &device->records;
+    if (event_id_compare(record->connection, records->clean_start) >= 0) {
+        records->clean_start = event_id_successor(record->connection);
+    }
+    return device->is_clean ? filter_set_discard(&device->filters, record) : 0;
+}
+
 int records_absorb(struct device *device, bool resumes)
 {
     const struct session_record *record = NULL;
     while ((record = records_next_held(device, record)) != NULL) {
         note_lineage(device, record);
     }
-    int err = resumes && (merge_held(device, true) || merge_held(device, false)) ? ERR_MEMORY : 0;
-    while (err == 0 && (record = records_next_held(device, record)) != NULL) {
+    int err = 0;
+    if (resumes && (merge_held(device, true) || merge_held(device, false) ||
+                    filter_set_catch_up(&device->filters))) {
+        err = ERR_MEMORY;
+    }
+    while (err == 0 && !resumes && (record = records_next_held(device, record)) != NULL) {
         if (login_may_take_over(&device->login, &record->login)) {
-            err = filter_set_discard(&device->filters, record);
+            err = pass_over(device, record);
         }
     }
     drop_held(&device->records);

@@ -104,6 +104,27 @@ START_TEST(a_record_stops_before_the_oldest_delivery_that_is_not_acknowledged)
 }
 END_TEST
 
+START_TEST(a_session_that_returns_to_a_node_keeps_the_progress_that_it_has_made_elsewhere)
+{
+    struct filter_set here;
+    struct filter_set there;
+    struct stored stored = {0};
+    filter_set_init(&here, &total_bytes, 1);
+    filter_set_init(&there, &total_bytes, 1);
+    subscribe(&here, "a", 1, AT(1));
+    store(&here, &stored);
+    ck_assert_int_eq(filter_set_merge(&there, &stored.record, 2, 1), FILTER_SET_MERGED);
+    ck_assert_int_eq(version_vector_raise(&there.cursor, 1, 50), 0);
+    store(&there, &stored);
+    ck_assert_int_eq(filter_set_merge(&here, &stored.record, 1, 1), 0);
+    ck_assert_int_eq(filter_set_catch_up(&here), 0);
+    ck_assert(version_vector_equal(&here.cursor, AT(50)));
+    filter_set_deinit(&here);
+    filter_set_deinit(&there);
+    buffer_deinit(&stored.room);
+}
+END_TEST
+
 START_TEST(packet_ids_wrap_around_without_zero_and_count_once)
 {
     struct window window = {.first_packet_id = UINT16_MAX - 2};
@@ -194,6 +215,7 @@ static void move(struct world *world, bool meets_all)
             merge_from(world, node);
         }
     }
+    ck_assert_int_eq(filter_set_catch_up(&world->set), 0);
 }
 
 static void publish(struct world *world)
@@ -285,6 +307,8 @@ int main(void)
     suite_add(suite, a_topic_matches_each_of_its_filters_once);
     suite_add(suite, a_filter_that_is_added_at_a_node_behind_the_cursor_starts_at_that_node_s_end);
     suite_add(suite, a_record_stops_before_the_oldest_delivery_that_is_not_acknowledged);
+    suite_add(suite,
+              a_session_that_returns_to_a_node_keeps_the_progress_that_it_has_made_elsewhere);
     suite_add(suite, packet_ids_wrap_around_without_zero_and_count_once);
     suite_add(suite,
               a_removal_that_the_other_side_has_not_seen_wins_only_over_the_earlier_subscription);
