@@ -10,6 +10,8 @@
 #include "server/frontend/mqtt/publishing.h"
 #include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/subscribing.h"
+#include "server/frontend/mqtt/topic_filter.h"
+#include "server/session/access/access.h"
 #include "server/session/member_clocks.h"
 #include "server/session/node_facts.h"
 
@@ -106,6 +108,20 @@ static bool is_in_use(const struct device *device, const struct session_record *
            (record->state == RECORD_CONNECTED || is_resumable(device, record));
 }
 
+// A session that was made without a token belongs to a client that may read all its filters.
+static bool may_read_filters(const struct device *device, const struct session_record *record)
+{
+    const struct rights *rights = session_rights(device->session);
+    struct bytes rest = record->filters;
+    struct mqtt_refusal refusal;
+    for (uint32_t i = 0; rights && i < record->filters_count; i++) {
+        if (topic_filter_check(record_filter_next(&rest).text, rights, &refusal)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 // Returns the newest record that the client may continue, or NULL. Closes the device if the client
 // id is another login's. Two logins can have it after a partition; neither may replace the other's
 // record then.
@@ -126,6 +142,13 @@ static const struct session_record *find_predecessor(struct device *device)
         device_close(device, CODE_NOT_AUTHORIZED,
                      "a token with other rights has a session with this client id: use another "
                      "id, or ask an administrator to delete that session");
+    }
+    if (own && own->login.name.length == 0 && is_resumable(device, own) &&
+        !may_read_filters(device, own)) {
+        device_close(
+            device, CODE_NOT_AUTHORIZED,
+            "the session of this client id has filters that this token may not read: ask an "
+            "administrator for those rights, or to delete the session");
     }
     return own;
 }

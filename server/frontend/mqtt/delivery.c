@@ -194,7 +194,7 @@ void delivery_take_puback(struct device *device, uint16_t packet_id)
 // 1, and no message counts as old while its writer's clock is unknown.
 static bool is_stale(const struct device *device, const struct sending *sending, uint64_t now_ms)
 {
-    bool is_transient = sending_qos(sending) == 0;
+    bool is_transient = !sending->is_queued;
     uint64_t stored_ms;
     if ((!is_transient && device_is_persistent(device)) ||
         !member_clocks_translate(device_service(device), sending->read.id.actor,
@@ -219,8 +219,8 @@ static bool send_live(struct device *device, const struct read_event *read, uint
             sending_add_filter(&sending, device, filter);
         }
     }
-    if (!sending.has_filter || (sending_qos(&sending) == 0 &&
-                                version_vector_covers(&device->delivery.offline, read->id))) {
+    if (!sending.has_filter ||
+        (!sending.is_queued && version_vector_covers(&device->delivery.offline, read->id))) {
         return true;
     }
     bool is_skipped = is_stale(device, &sending, now_ms);
@@ -228,6 +228,9 @@ static bool send_live(struct device *device, const struct read_event *read, uint
         sending_count_skipped(device);
     } else if (!sending_finish(&sending, device, SEND_LIVE, now_ms)) {
         return false;
+    }
+    if (sending.is_queued) {
+        record_note_progress(device);
     }
     if (sending.message.is_retained) {
         retained_note_message(device, &sending, !is_skipped);

@@ -150,6 +150,7 @@ void filter_set_change(struct filter_set *set, struct mqtt_filter *filter, uint8
 {
     set->no_local_count -= (filter->options & FILTER_NO_LOCAL) != 0;
     set->no_local_count += (options & FILTER_NO_LOCAL) != 0;
+    filter->was_qos_1 |= (options & FILTER_QOS_1) != 0;
     filter->options = options | (filter->options & FILTER_WANTS_RETAINED);
     filter->subscription_id = subscription_id;
     filter->dot = dot;

@@ -29,6 +29,7 @@ struct mqtt_filter {
     uint64_t since_ms;   // 0: it is of an earlier connection
     uint32_t subscription_id;
     uint8_t options;
+    bool was_qos_1;  // its queue stays when a SUBSCRIBE lowers the QoS
     bool is_renewed; // by a SUBSCRIBE of this connection that asks for retained values
     bool is_reading_retained;
     bool may_lack_retained; // values are unacknowledged, or must be checked

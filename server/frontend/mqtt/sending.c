@@ -23,6 +23,7 @@ void sending_add_filter(struct sending *sending, struct device *device,
         return;
     }
     sending->has_filter = true;
+    sending->is_queued |= filter->was_qos_1 && sending->message.qos > 0;
     sending->options |= filter->options;
     sending->since_ms = MIN(sending->since_ms, filter->since_ms);
     const uint32_t id = filter->subscription_id;

@@ -10,6 +10,7 @@ struct sending {
     struct read_event read;
     struct event_message message;
     bool has_filter;
+    bool is_queued;    // it is of QoS 1, and one of those filters is or was
     uint8_t options;   // of any of those filters
     uint64_t since_ms; // of the oldest
 };
