@@ -59,6 +59,9 @@ struct frontend_ops {
     // It is also fed less than it wanted, whenever some of that has come.
     bool sees_progress;
 
+    // It is fed what the client had sent, even if the client has closed without reading.
+    bool hears_last_words;
+
     // The caller drops a message that was not taken, of which `begun` has arrived. The front end
     // tells the client `why` as a temporary error, serves no later requests, and ends the
     // connection by its deadline. Negative: as of feed. NULL only for FRONTEND_PEER.

@@ -495,6 +495,9 @@ static bool send_some(struct connection *connection, size_t *sent_out)
         ssize_t sent =
             tls != NULL ? tls_send(tls, pieces, count) : send_pieces(connection->fd, pieces, count);
         if (sent < 0 && errno != EAGAIN && errno != EINTR) {
+            if (frontend->ops->hears_last_words && connection->state == CONNECTION_OPEN) {
+                connection_on_readable(connection);
+            }
             connection_kill(connection);
             return false;
         }

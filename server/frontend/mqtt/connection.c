@@ -375,6 +375,20 @@ static int mqtt_refuse_upload(struct frontend *frontend, struct bytes begun, con
     return 0;
 }
 
+// From now on the device gets no turn while the socket is full.
+static void mqtt_input_ended(struct frontend *frontend)
+{
+    struct mqtt_connection *connection = connection_of(frontend);
+    struct device *device = connection->device;
+    if (!device || !device->has_connack || connection->is_saturated) {
+        return;
+    }
+    device_close(device, CODE_SUCCESS, NULL);
+    if (connection->output.bytes > 0) {
+        finish(connection);
+    }
+}
+
 static bool mqtt_waits_for_cluster(const struct frontend *frontend)
 {
     const struct device *device = connection_of(frontend)->device;
@@ -447,7 +461,9 @@ const struct frontend_ops FRONTEND_MQTT = {
     .start = mqtt_start,
     .open = mqtt_open,
     .feed = mqtt_feed,
-    .sees_progress = true, // a large packet on a slow line is no silence
+    .sees_progress = true,    // a large packet on a slow line is no silence
+    .hears_last_words = true, // a DISCONNECT cancels the will
+    .input_ended = mqtt_input_ended,
     .refuse = mqtt_refuse_upload,
     .waits_for_cluster = mqtt_waits_for_cluster,
     .peek = mqtt_peek,
