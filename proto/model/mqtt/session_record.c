@@ -13,8 +13,8 @@ enum {
     FLAG_CLEAN_START = 1,
     PREFIX_LENGTH = sizeof SESSIONS_PREFIX - 1,
     ACTOR_DIGITS_MAX = 5,
-    HEAD_LENGTH = 3 + 2 * EVENT_ID_KEY_LENGTH + 4 * 8 + 4 * 4 + 2 * HMAC_LENGTH,
-    PARTS_COUNT = 8,
+    HEAD_LENGTH = 3 + 2 * EVENT_ID_KEY_LENGTH + 4 * 8 + 4 * 4 + 2 * HMAC_LENGTH + 2,
+    PARTS_COUNT = 9,
     FILTER_HEAD_LENGTH = 1 + 4 + EVENT_ID_KEY_LENGTH,
     PART_HEAD_LENGTH = 4,
 };
@@ -177,7 +177,8 @@ static uint8_t *put_head(uint8_t *at, const struct session_record *record)
     at = put_number(at, record->will_events, 4);
     at = put_number(at, record->filters_count, 4);
     at = put_bytes(at, bytes_of(record->login.token_hash, HMAC_LENGTH));
-    return put_bytes(at, bytes_of(record->login.rights_hash, HMAC_LENGTH));
+    at = put_bytes(at, bytes_of(record->login.rights_hash, HMAC_LENGTH));
+    return put_number(at, record->first_packet_id, 2);
 }
 
 static struct bytes vector_or_empty(struct bytes encoded)
@@ -201,6 +202,7 @@ int session_record_append(struct buffer *out, const struct session_record *recor
         vector_or_empty(record->seen),
         record->filters,
         record->receipts,
+        record->deliveries,
     };
     size_t length = HEAD_LENGTH;
     for (size_t i = 0; i < PARTS_COUNT; i++) {
@@ -252,6 +254,7 @@ static bool take_head(struct part_reader *reader, struct event_id id, struct ses
     record->filters_count = (uint32_t)take_number(reader, 4);
     put_bytes(record->login.token_hash, take_bytes(reader, HMAC_LENGTH));
     put_bytes(record->login.rights_hash, take_bytes(reader, HMAC_LENGTH));
+    record->first_packet_id = (uint16_t)take_number(reader, 2);
     return !reader->has_failed;
 }
 
@@ -310,11 +313,13 @@ int session_record_decode(const struct event *event, struct event_id id, uint64_
     record.seen = take_part(&reader);
     record.filters = take_part(&reader);
     record.receipts = take_part(&reader);
+    record.deliveries = take_part(&reader);
     if (reader.has_failed || reader.rest.length > 0 ||
         record.client_id.length > CLIENT_ID_BYTES_MAX || !utf8_is_valid(record.client_id) ||
         !is_will(record.will, record.will_events) || !is_vector(record.cursor) ||
         !is_vector(record.seen) || !are_filters(record.filters, record.filters_count) ||
-        record.receipts.length % RECEIPT_LENGTH != 0) {
+        record.receipts.length % RECEIPT_LENGTH != 0 ||
+        record.deliveries.length % EVENT_ID_KEY_LENGTH != 0) {
         return ERR_INVALID;
     }
     *record_out = record;

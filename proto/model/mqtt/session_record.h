@@ -67,7 +67,9 @@ struct session_record {
     struct bytes seen;    // an encoded vector of the dots that the record knows (record_filter)
     struct bytes filters; // for record_filter_next
     uint32_t filters_count;
-    struct bytes receipts; // RECEIPT_LENGTH bytes for each open packet id of QoS 2
+    uint16_t first_packet_id; // of `deliveries`, less 1
+    struct bytes deliveries;  // an event's id as a key for each packet id; zeros: it is not open
+    struct bytes receipts;    // RECEIPT_LENGTH bytes for each open packet id of QoS 2
 };
 
 enum { RECEIPT_LENGTH = 10 }; // the packet id and the message's hash, big-endian

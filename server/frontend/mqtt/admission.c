@@ -71,9 +71,6 @@ void admission_take_connect(struct device *device, const struct packet_connect *
     device->is_bridge = connect->is_bridge;
     device->expiry_s = MIN(connect->session_expiry_s, SESSION_EXPIRY_S_MAX);
     device->is_expiry_cut = device->expiry_s < connect->session_expiry_s;
-    // A late PUBACK for an earlier connection should not fit a delivery of this one.
-    device->filters.window.first_packet_id =
-        connect->is_clean ? 0 : (uint16_t)(device->records.nonce % UINT16_MAX);
     if (take_identity(device, connect->client_id, address)) {
         device_close_for_memory(device);
         return;
@@ -184,6 +181,14 @@ static int succeed(struct device *device, const struct session_record *earlier)
         if (publishing_add_events(&device->publishing, earlier->will, earlier->will_events)) {
             return ERR_MEMORY;
         }
+    }
+    // A record that may be outdated does not know all packet ids in use, so a late PUBACK could fit
+    // another message.
+    struct window *window = &device->filters.window;
+    if (device->has_session && earlier->state == RECORD_CONNECTED) {
+        window->first_packet_id = (uint16_t)(earlier->first_packet_id + UINT16_MAX / 3);
+    } else if (device->has_session && window_inherit(window, earlier)) {
+        return ERR_MEMORY;
     }
     return device->has_session && trusts_receipts(device, earlier)
                ? receipts_inherit(&device->publishing.receipts, earlier->receipts)

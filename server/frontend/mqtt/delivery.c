@@ -25,6 +25,7 @@ static void forget_tail(struct device *device)
     version_vector_deinit(&delivery->mark);
     version_vector_deinit(&delivery->limit);
     delivery->is_stopping = false;
+    delivery->has_caught_up = false;
     delivery->needs_tail = true;
 }
 
@@ -132,6 +133,9 @@ static void pass_mark(struct device *device)
     if (delivery->tail.block || delivery->mark.count == 0) {
         return;
     }
+    if (delivery->has_caught_up) {
+        window_drop_inherited(&device->filters.window);
+    }
     if (delivery->is_stopping) {
         version_vector_cut(&delivery->mark, &delivery->limit);
     }
@@ -153,6 +157,7 @@ static void take_tail_item(struct device *device, struct session_item *item)
     if (head->kind == DELIVERY_MARK && head->mark.kind == MARK_GONE) {
         counter_add(&service_metrics(device_service(device))->mqtt_missed, 1);
     }
+    delivery->has_caught_up |= head->kind == DELIVERY_MARK && head->mark.kind == MARK_CAUGHT_UP;
     struct bytes cursor = head->cursor;
     if ((head->kind == DELIVERY_MARK || head->kind == DELIVERY_END) && cursor.length > 0 &&
         version_vector_decode(&cursor, &delivery->mark)) {

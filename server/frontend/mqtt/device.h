@@ -52,6 +52,7 @@ struct delivery {
     struct version_vector offline; // its events are not delivered at QoS 0
     bool is_stopping;
     bool needs_tail;
+    bool has_caught_up; // the tail has, with its block
 
     struct mqtt_reader retained;
     bool wants_retained; // some filter does

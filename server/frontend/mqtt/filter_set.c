@@ -334,9 +334,15 @@ int filter_set_encode(struct filter_set *set, bool with_filters, struct buffer *
          filter && err == 0; filter = filter_set_next(set, filter)) {
         err = encode_filter(filter, &done, &start, room);
     }
+    size_t deliveries_at = room->length;
+    if (err == 0 && with_filters) {
+        err = window_encode(&set->window, room);
+    }
+    record->first_packet_id = set->window.first_packet_id;
+    record->deliveries = bytes_of(room->data + deliveries_at, room->length - deliveries_at);
     record->cursor = bytes_of(room->data, seen_at);
     record->seen = bytes_of(room->data + seen_at, filters_at - seen_at);
-    record->filters = bytes_of(room->data + filters_at, room->length - filters_at);
+    record->filters = bytes_of(room->data + filters_at, deliveries_at - filters_at);
     record->filters_count = with_filters ? (uint32_t)set->table.count : 0;
     return err;
 }

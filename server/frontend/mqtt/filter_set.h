@@ -100,6 +100,7 @@ int filter_set_merge(struct filter_set *set, const struct session_record *record
 // Notes the record's changes as undone. ERR_MEMORY.
 int filter_set_discard(struct filter_set *set, const struct session_record *record) MUST_CHECK;
 
-// Sets the record's `cursor`, `seen` and filters, which point into the empty `room`. ERR_MEMORY.
+// Sets the record's `cursor`, `seen`, filters and deliveries, which point into the empty `room`.
+// ERR_MEMORY.
 int filter_set_encode(struct filter_set *set, bool with_filters, struct buffer *room,
                       struct session_record *record) MUST_CHECK;

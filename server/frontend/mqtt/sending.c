@@ -74,7 +74,6 @@ bool sending_finish(struct sending *sending, struct device *device, enum sending
     bool keeps_flag = sending->message.is_retained && (sending->options & FILTER_KEEPS_RETAIN_FLAG);
     struct message_delivery delivery = {
         .qos = sending_qos(sending),
-        .packet_id = window_next_id(window),
         .is_retained = kind == SEND_RETAINED || keeps_flag,
         .subscription_ids = (const uint32_t *)(void *)broker->subscription_ids.data,
         .subscription_ids_count = (uint32_t)(broker->subscription_ids.length / sizeof(uint32_t)),
@@ -84,8 +83,12 @@ bool sending_finish(struct sending *sending, struct device *device, enum sending
         sending_count_skipped(device);
         return true;
     }
-    if (delivery.qos > 0 && window_is_full(window, device->receive_max)) {
-        return false;
+    const struct event_id id = kind == SEND_LIVE ? sending->read.id : (struct event_id){0};
+    if (delivery.qos > 0) {
+        delivery.packet_id = window_find_id(window, id, device->receive_max, &delivery.is_repeat);
+        if (delivery.packet_id == 0) {
+            return false;
+        }
     }
     int outcome = message_append_head(&broker->packets, &device->receiver, &sending->read.event,
                                       &sending->message, &delivery);
@@ -93,9 +96,8 @@ bool sending_finish(struct sending *sending, struct device *device, enum sending
         sending_count_skipped(device);
         return true;
     }
-    const struct event_id id = kind == SEND_LIVE ? sending->read.id : (struct event_id){0};
     if (outcome < 0 || append_payload(sending, device) ||
-        (delivery.qos > 0 && window_add(window, id))) {
+        (delivery.qos > 0 && window_add(window, id, delivery.packet_id))) {
         buffer_clear(&broker->packets); // it may end inside a packet
         device_close(device, CODE_SUCCESS, NULL);
         return false;

@@ -8,6 +8,7 @@ struct place {
     uint64_t counter;
     uint16_t actor;
     bool is_open;
+    bool is_inherited;
 };
 
 static struct place *places_of(const struct window *window)
@@ -26,19 +27,107 @@ void window_deinit(struct window *window)
     *window = (struct window){.first_packet_id = window->first_packet_id};
 }
 
-bool window_is_full(const struct window *window, uint16_t receive_max)
+static uint16_t packet_id_at(const struct window *window, uint32_t at)
 {
-    return window->open_count >= receive_max || places_count(window) >= WINDOW_DELIVERIES_MAX;
+    return (uint16_t)((window->first_packet_id + at) % PACKET_IDS + 1);
 }
 
-uint16_t window_next_id(const struct window *window)
+static uint32_t place_of(const struct window *window, uint16_t packet_id)
 {
-    return (uint16_t)((window->first_packet_id + places_count(window)) % PACKET_IDS + 1);
+    return (packet_id - 1u + PACKET_IDS - window->first_packet_id % PACKET_IDS) % PACKET_IDS;
 }
 
-int window_add(struct window *window, struct event_id id)
+static void close_place(struct window *window, struct place *place)
 {
-    assert(places_count(window) < WINDOW_DELIVERIES_MAX);
+    window->open_count--;
+    window->inherited_count -= place->is_inherited;
+    window->retained_count -= place->actor == 0;
+    *place = (struct place){0};
+}
+
+static void slide(struct window *window)
+{
+    while (places_count(window) > 0 && !places_of(window)->is_open) {
+        window->first++;
+        window->first_packet_id = (uint16_t)((window->first_packet_id + 1) % PACKET_IDS);
+    }
+    if (window->open_count == 0) {
+        window_deinit(window);
+    }
+}
+
+int window_inherit(struct window *window, const struct session_record *record)
+{
+    assert(places_count(window) == 0);
+    const struct bytes ids = record->deliveries;
+    int err = 0;
+    window->first_packet_id = record->first_packet_id;
+    for (size_t at = 0; at < ids.length && places_count(window) < WINDOW_DELIVERIES_MAX && err == 0;
+         at += EVENT_ID_KEY_LENGTH) {
+        const struct event_id id = event_id_decode_key(ids.data + at);
+        const bool is_open = id.actor != 0 && id.counter != 0;
+        const struct place place = {id.counter, id.actor, is_open, .is_inherited = is_open};
+        err = buffer_append(&window->places, bytes_of(&place, sizeof place));
+        window->open_count += is_open && err == 0;
+    }
+    window->inherited_count = window->open_count;
+    slide(window);
+    return err;
+}
+
+int window_encode(const struct window *window, struct buffer *out)
+{
+    int err = 0;
+    for (uint32_t i = 0; i < places_count(window) && err == 0; i++) {
+        const struct place *place = &places_of(window)[i];
+        uint8_t key[EVENT_ID_KEY_LENGTH];
+        event_id_encode_key((struct event_id){place->counter, place->actor}, key);
+        err = buffer_append(out, bytes_of(key, sizeof key));
+    }
+    return err;
+}
+
+void window_drop_inherited(struct window *window)
+{
+    for (uint32_t i = 0; window->inherited_count > 0; i++) {
+        if (places_of(window)[i].is_inherited) {
+            close_place(window, &places_of(window)[i]);
+        }
+    }
+    slide(window);
+}
+
+uint16_t window_find_id(struct window *window, struct event_id id, uint16_t receive_max,
+                        bool *is_repeat_out)
+{
+    *is_repeat_out = false;
+    if (window->open_count - window->inherited_count >= receive_max) {
+        return 0;
+    }
+    for (uint32_t i = 0; window->inherited_count > 0 && i < places_count(window); i++) {
+        const struct place *place = &places_of(window)[i];
+        if (place->is_inherited && place->counter == id.counter && place->actor == id.actor) {
+            *is_repeat_out = true;
+            return packet_id_at(window, i);
+        }
+    }
+    if (places_count(window) == WINDOW_DELIVERIES_MAX && places_of(window)->is_inherited) {
+        window_drop_inherited(window); // they come after this one, so they would wait for ever
+    }
+    uint32_t count = places_count(window);
+    return count < WINDOW_DELIVERIES_MAX ? packet_id_at(window, count) : 0;
+}
+
+int window_add(struct window *window, struct event_id id, uint16_t packet_id)
+{
+    uint32_t at = place_of(window, packet_id);
+    if (at < places_count(window)) {
+        assert(places_of(window)[at].is_inherited);
+        places_of(window)[at].is_inherited = false;
+        window->inherited_count--;
+        return 0;
+    }
+    assert(at == places_count(window) && at < WINDOW_DELIVERIES_MAX);
     if (window->first >= WINDOW_DELIVERIES_MAX) {
         buffer_consume(&window->places, window->first * sizeof(struct place));
         window->first = 0;
@@ -54,20 +143,12 @@ int window_add(struct window *window, struct event_id id)
 
 bool window_finish(struct window *window, uint16_t packet_id)
 {
-    uint32_t at = (packet_id - 1u + PACKET_IDS - window->first_packet_id) % PACKET_IDS;
+    uint32_t at = place_of(window, packet_id);
     if (at >= places_count(window) || !places_of(window)[at].is_open) {
         return false;
     }
-    places_of(window)[at].is_open = false;
-    window->open_count--;
-    window->retained_count -= places_of(window)[at].actor == 0;
-    while (places_count(window) > 0 && !places_of(window)->is_open) {
-        window->first++;
-        window->first_packet_id = (uint16_t)((window->first_packet_id + 1) % PACKET_IDS);
-    }
-    if (window->open_count == 0) {
-        window_deinit(window);
-    }
+    close_place(window, &places_of(window)[at]);
+    slide(window);
     return true;
 }
 
@@ -75,7 +156,7 @@ void window_lower(const struct window *window, struct version_vector *cursor)
 {
     for (uint32_t i = 0; i < places_count(window); i++) {
         const struct place *place = &places_of(window)[i];
-        if (place->is_open && place->actor != 0 &&
+        if (place->is_open && !place->is_inherited && place->actor != 0 &&
             version_vector_get(cursor, place->actor) >= place->counter) {
             int err = version_vector_set(cursor, place->actor, place->counter - 1);
             assert(err == 0); // the entry exists

@@ -45,6 +45,16 @@ static bool needs(const struct filter_set *set, const char *text, struct event_i
            !version_vector_covers(&filter->start, id);
 }
 
+// Returns the packet id, or 0.
+static uint16_t deliver_in(struct window *window, uint64_t counter, uint16_t receive_max)
+{
+    const struct event_id id = {counter, 1};
+    bool is_repeat;
+    uint16_t packet_id = window_find_id(window, id, receive_max, &is_repeat);
+    ck_assert(packet_id == 0 || window_add(window, id, packet_id) == 0);
+    return packet_id;
+}
+
 #define AT(number) (&(struct version_vector){&(struct version_entry){number, 1}, .count = 1})
 
 START_TEST(a_topic_matches_each_of_its_filters_once)
@@ -90,7 +100,7 @@ START_TEST(a_record_stops_before_the_oldest_delivery_that_is_not_acknowledged)
     filter_set_init(&resumed, &total_bytes, 1);
     subscribe(&set, "a", 1, AT(1));
     for (uint64_t counter = 2; counter <= 4; counter++) {
-        ck_assert_int_eq(window_add(&set.window, (struct event_id){counter, 1}), 0);
+        ck_assert_uint_eq(deliver_in(&set.window, counter, 9), counter - 1);
         ck_assert_int_eq(version_vector_raise(&set.cursor, 1, counter), 0);
     }
     ck_assert(window_finish(&set.window, 1) && window_finish(&set.window, 3));
@@ -98,6 +108,12 @@ START_TEST(a_record_stops_before_the_oldest_delivery_that_is_not_acknowledged)
     ck_assert_int_eq(filter_set_merge(&resumed, &stored.record, 2, 1), FILTER_SET_MERGED);
     ck_assert(!needs(&resumed, "a", (struct event_id){2, 1}));
     ck_assert(needs(&resumed, "a", (struct event_id){3, 1}));
+    ck_assert_int_eq(window_inherit(&resumed.window, &stored.record), 0);
+    bool is_repeat;
+    ck_assert_uint_eq(window_find_id(&resumed.window, (struct event_id){3, 1}, 1, &is_repeat), 2);
+    ck_assert(is_repeat);
+    ck_assert_uint_eq(deliver_in(&resumed.window, 5, 1), 4);
+    ck_assert_uint_eq(deliver_in(&resumed.window, 3, 1), 0);
     filter_set_deinit(&set);
     filter_set_deinit(&resumed);
     buffer_deinit(&stored.room);
@@ -130,16 +146,15 @@ START_TEST(packet_ids_wrap_around_without_zero_and_count_once)
     struct window window = {.first_packet_id = UINT16_MAX - 2};
     static const uint16_t IDS[] = {UINT16_MAX - 1, UINT16_MAX, 1, 2};
     for (size_t i = 0; i < sizeof IDS / sizeof *IDS; i++) {
-        ck_assert_uint_eq(window_next_id(&window), IDS[i]);
-        ck_assert_int_eq(window_add(&window, (struct event_id){i + 1, 1}), 0);
+        ck_assert_uint_eq(deliver_in(&window, i + 1, 4), IDS[i]);
     }
-    ck_assert(window_is_full(&window, 4) && !window_finish(&window, 3));
+    ck_assert(deliver_in(&window, 5, 4) == 0 && !window_finish(&window, 3));
     ck_assert(window_finish(&window, 1) && !window_finish(&window, 1));
-    ck_assert(!window_is_full(&window, 4));
     ck_assert(window_finish(&window, 2) && window_finish(&window, UINT16_MAX));
     ck_assert(window_finish(&window, UINT16_MAX - 1));
     ck_assert_ptr_null(window.places.data);
-    ck_assert_uint_eq(window_next_id(&window), 3);
+    ck_assert_uint_eq(deliver_in(&window, 5, 4), 3);
+    window_deinit(&window);
 }
 END_TEST
 
