@@ -32,6 +32,11 @@ size_t service_reader_bytes_max(const struct service *service)
     return service->node->step_budget.bytes_max / service->node->services_max;
 }
 
+bool service_is_full(const struct service *service)
+{
+    return store_refusal(service->node->store, NULL) == ERR_FULL;
+}
+
 bool service_is_read_only(const struct service *service)
 {
     return store_refusal(service->node->store, NULL) == ERR_DENIED;

@@ -13,6 +13,7 @@ uint32_t service_format(const struct service *service);
 uint64_t service_seed(const struct service *service); // for keyed hashes
 uint64_t service_data_bytes_max(const struct service *service);
 size_t service_reader_bytes_max(const struct service *service); // this loop's share
+bool service_is_full(const struct service *service);            // its disk takes no produces
 bool service_is_read_only(const struct service *service);
 
 // Whether the node may produce, and no longer waits for the members to answer after its start.

@@ -8,6 +8,7 @@
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/login.h"
 #include "server/frontend/mqtt/publishing.h"
+#include "server/frontend/mqtt/record_writing.h"
 #include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/subscribing.h"
 #include "server/frontend/mqtt/topic_filter.h"
@@ -176,7 +177,7 @@ static int succeed(struct device *device, const struct session_record *earlier)
     bool was_resumable = is_resumable(device, earlier);
     device->has_session = was_resumable && !device->is_clean;
     device->is_casual &= !was_resumable && earlier->will_events == 0;
-    if (is_will_due(device, earlier)) {
+    if (is_will_due(device, earlier) && !service_is_full(device_service(device))) {
         counter_add(&service_metrics(device_service(device))->mqtt_wills, 1);
         if (publishing_add_events(&device->publishing, earlier->will, earlier->will_events)) {
             return ERR_MEMORY;
@@ -215,6 +216,10 @@ void admission_register(struct device *device)
     }
     device->state = DEVICE_REGISTERING;
     device->records.need = RECORD_NEEDED;
+    if (service_is_full(device_service(device))) { // the client can still get its messages
+        record_postpone(device);
+        admission_welcome(device);
+    }
 }
 
 void admission_welcome(struct device *device)

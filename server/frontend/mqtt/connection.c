@@ -11,6 +11,7 @@
 #include "server/frontend/mqtt/device_turn.h"
 #include "server/frontend/mqtt/gate.h"
 #include "server/frontend/mqtt/publishing.h"
+#include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/subscribing.h"
 #include "server/session/access/token_limit.h"
 #include "server/session/node_facts.h"
@@ -428,7 +429,7 @@ static struct instant mqtt_deadline(const struct frontend *frontend)
     bool needs_turn =
         device && connection->output.bytes > 0 &&
         ((device->state == DEVICE_CLOSING && connection->close_by.ns == INSTANT_NEVER.ns) ||
-         (!list_is_empty(&device->records.held) && !event_id_is_none(device->records.connection)));
+         records_can_judge(device));
     if (connection->is_over || needs_turn) {
         return AT_ONCE;
     }

@@ -71,7 +71,7 @@ struct records {
     uint64_t nonce;
     struct event_id connection; // none until the first record is stored
     struct event_id clean_start;
-    uint64_t keep_until_ms;
+    uint64_t keep_until_ms; // of the other connections' records
     struct mqtt_reader reader;
     uint32_t reads_count;
     bool is_read_outdated;

@@ -173,12 +173,14 @@ void publishing_submit(struct device *device)
 {
     struct publishing *publishing = &device->publishing;
     struct instant now = service_now(device_service(device));
-    bool has_record = record_is_due(device, now) && !awaits_first_record(device);
+    bool is_due = record_is_due(device, now);
+    bool has_record = is_due && !awaits_first_record(device);
     if (!has_record && publishing->events_count == 0 && publishing->answers.length == 0) {
         return;
     }
     publishing->is_saturated = true;
-    if (publishing->open_count >= BATCHES_MAX) {
+    if (publishing->open_count >= BATCHES_MAX ||
+        (is_due && !has_record && device_is_persistent(device))) {
         return;
     }
     struct batch *batch = batch_new(publishing, has_record);
@@ -228,6 +230,8 @@ void publishing_take_reply(struct device *device, const struct reply *reply)
         } else if (reply->kind == REPLY_ERROR && !batch->is_optional) {
             fail_from(device, batch->number);
             device_close_for_error(device, reply);
+        } else if (reply->kind == REPLY_ERROR && device->records.need == RECORD_UNCHANGED) {
+            record_postpone(device);
         }
         answer_finished(device);
         return;

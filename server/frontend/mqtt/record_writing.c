@@ -9,6 +9,8 @@
 #define MARGIN_MS (2 * DAY_MS)
 
 enum {
+    CASUAL_LIFE_MS = 60000, // of the last record, on which nothing depends
+    RETRY_MS = 5000,
     PROGRESS_MS = 1000,
     PROGRESS_BYTES_PER_MS = 16,  // of one session
     PROGRESS_RECORDS_PER_MS = 2, // of one loop
@@ -27,6 +29,12 @@ void record_note_progress(struct device *device)
         instant_add(records->written_at, duration_ms((int64_t)MAX(pause_ms, PROGRESS_MS)));
 }
 
+void record_postpone(struct device *device)
+{
+    device->records.need = RECORD_WANTED;
+    device->records.due = instant_add(service_now(device_service(device)), duration_ms(RETRY_MS));
+}
+
 bool record_is_due(struct device *device, struct instant now)
 {
     const struct records *records = &device->records;
@@ -38,6 +46,9 @@ bool record_is_due(struct device *device, struct instant now)
     }
     if (device->state != DEVICE_CONNECTED) {
         return false;
+    }
+    if (instant_reached(records->due, now) && service_is_full(device_service(device))) {
+        record_postpone(device);
     }
     if (!instant_reached(records->due, now)) {
         device_wake_at(device, records->due);
@@ -56,11 +67,13 @@ static enum record_state state_of(const struct device *device)
 
 int record_append(struct device *device, struct buffer *out)
 {
-    struct records *records = &device->records;
+    const struct records *records = &device->records;
     const struct service *service = device_service(device);
     uint64_t now_ms = service_wall_ms(service);
     uint64_t life_ms = (uint64_t)device->expiry_s * 1000 + MARGIN_MS + RENEWAL_MS;
-    records->keep_until_ms = MAX(records->keep_until_ms, now_ms + life_ms);
+    if (device->is_casual && device->ended_ms != 0) {
+        life_ms = CASUAL_LIFE_MS;
+    }
     bool has_will = device->will_events > 0 && !device->is_will_sent;
     struct session_record record = {
         .client_id = device->client_id,
@@ -74,7 +87,7 @@ int record_append(struct device *device, struct buffer *out)
         .expiry_s = device->expiry_s,
         .connected_ms = device->connected_ms,
         .ended_ms = device->ended_ms,
-        .keep_until_ms = records->keep_until_ms,
+        .keep_until_ms = MAX(records->keep_until_ms, now_ms + life_ms),
         .will = has_will ? buffer_bytes(&device->will) : bytes_of(NULL, 0),
         .will_events = has_will ? device->will_events : 0,
         .will_delay_s = device->will_delay_s,

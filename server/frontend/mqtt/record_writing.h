@@ -6,6 +6,9 @@
 // The session has made progress, which a later record should keep.
 void record_note_progress(struct device *device);
 
+// The record could not be stored. The connection goes on, and tries again in a while.
+void record_postpone(struct device *device);
+
 // Whether the next produce must have a record. Otherwise it asks for a turn when one is due.
 bool record_is_due(struct device *device, struct instant now);
 

@@ -9,6 +9,7 @@
 
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/login.h"
+#include "server/frontend/mqtt/record_writing.h"
 #include "server/frontend/mqtt/subscribing.h"
 #include "server/session/node_facts.h"
 
@@ -233,7 +234,7 @@ static void merge_late(struct device *device, const struct session_record *recor
     } else if (outcome == FILTER_SET_MERGED) {
         subscribing_check_rights(device);
         delivery_rewind(device, &before);
-        device->records.need = RECORD_NEEDED;
+        record_note_progress(device);
     }
 }
 
@@ -282,21 +283,36 @@ static void follow(struct device *device, const struct session_record *record)
     }
 }
 
+// A device that could not store its first record is later than the connections that it has loaded.
+static bool is_earlier(const struct device *device, const struct session_record *record)
+{
+    const struct records *records = &device->records;
+    return event_id_is_none(records->connection)
+               ? version_vector_covers(&records->loaded, record->connection)
+               : event_id_compare(record->connection, records->connection) < 0;
+}
+
+bool records_can_judge(const struct device *device)
+{
+    return !list_is_empty(&device->records.held) &&
+           (!event_id_is_none(device->records.connection) ||
+            (device->state == DEVICE_CONNECTED && device->records.need != RECORD_NEEDED &&
+             device->publishing.open_count == 0));
+}
+
 void records_judge(struct device *device)
 {
-    struct records *records = &device->records;
-    if (list_is_empty(&records->held) || event_id_is_none(records->connection)) {
+    if (!records_can_judge(device)) {
         return;
     }
     for (const struct session_record *record = records_next_held(device, NULL); record;
          record = records_next_held(device, record)) {
-        if (event_id_compare(record->connection, records->connection) < 0) {
-            if (device->state == DEVICE_CONNECTED) {
-                follow(device, record);
-            }
-        } else if (login_may_take_over(&record->login, &device->login)) {
+        bool is_before = is_earlier(device, record);
+        if (is_before && device->state == DEVICE_CONNECTED) {
+            follow(device, record);
+        } else if (!is_before && login_may_take_over(&record->login, &device->login)) {
             yield_to(device, record);
         }
     }
-    drop_held(records);
+    drop_held(&device->records);
 }

@@ -29,5 +29,8 @@ const struct session_record *records_next_held(const struct device *device,
 // them. Then it holds no records. ERR_MEMORY.
 int records_absorb(struct device *device, bool resumes) MUST_CHECK;
 
-// Acts on the held records, if the device's own first record is stored.
+// Whether records are held, and the device's own first record is not on its way.
+bool records_can_judge(const struct device *device);
+
+// Acts on the held records, if it can.
 void records_judge(struct device *device);

@@ -16,6 +16,7 @@ struct change {
     uint64_t now_ms;
     uint32_t subscription_id;
     bool changes_tail;
+    bool changes_filters;
     struct buffer codes;
     struct mqtt_refusal refusal; // the last
 };
@@ -116,6 +117,8 @@ static int subscribe(struct change *change, const struct packet_filter *wanted)
         (wanted->is_no_local || device->is_bridge ? FILTER_NO_LOCAL : 0) |
         (wanted->keeps_retain_flag || device->is_bridge ? FILTER_KEEPS_RETAIN_FLAG : 0) |
         (wants_retained ? FILTER_WANTS_RETAINED : 0);
+    change->changes_filters |= is_new || filter->subscription_id != change->subscription_id ||
+                               ((filter->options ^ options) & ~FILTER_WANTS_RETAINED) != 0;
     filter_set_change(&device->filters, filter, options, change->subscription_id, change->dot);
     filter->is_renewed |= wants_retained;
     device->delivery.wants_retained |= wants_retained;
@@ -129,7 +132,7 @@ static int unsubscribe(struct change *change, struct bytes text)
         return CODE_NO_SUBSCRIPTION;
     }
     filter_set_remove(&change->device->filters, filter);
-    change->changes_tail = true;
+    change->changes_tail = change->changes_filters = true;
     return CODE_SUCCESS;
 }
 
@@ -153,7 +156,7 @@ static int apply(struct change *change, const struct packet *packet)
     return 0;
 }
 
-// A persistent session's answer waits for its record.
+// A persistent session's answer waits for its record, but a full node lets it repeat its filters.
 static void answer(const struct change *change, const struct packet *packet)
 {
     struct device *device = change->device;
@@ -166,8 +169,8 @@ static void answer(const struct change *change, const struct packet *packet)
     int err = packet_append_codes(
         out, &device->receiver, packet->type == PACKET_SUBSCRIBE ? PACKET_SUBACK : PACKET_UNSUBACK,
         packet->id, buffer_bytes(&change->codes), why);
-    if (is_persistent) {
-        device->publishing.subacks_count++;
+    device->publishing.subacks_count += is_persistent;
+    if (is_persistent && (change->changes_filters || !service_is_full(device_service(device)))) {
         device->records.need = RECORD_NEEDED;
     }
     device->answer_bytes += device->broker->packets.length;
