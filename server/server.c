@@ -74,6 +74,7 @@ struct server {
     struct resp_settings resp;
     struct resp_shared resp_shared;
     struct mqtt_settings mqtt;
+    struct mqtt_shared mqtt_shared;
     struct native_settings native;
     struct net_frontend frontends[4];
     unsigned listeners_count;                     // without the own socket
@@ -183,6 +184,7 @@ static int open_net(struct server *server, struct reason *reason)
     const struct config *config = server->config;
     fill_http(server);
     fill_resp(server);
+    server->mqtt.shared = &server->mqtt_shared;
     server->mqtt.openness = (enum mqtt_openness)config->mqtt;
     server->frontends[0] = (struct net_frontend){&FRONTEND_HTTP, &server->http};
     server->frontends[1] = (struct net_frontend){&FRONTEND_RESP, &server->resp};

@@ -17,7 +17,6 @@
 #include "server/session/node_facts.h"
 
 enum {
-    ORPHANS_MAX = 65536, // of one loop; then it admits no client whose will could wait
     HEAD_BYTES_MAX = ATTRIBUTES_BYTES_MAX + NAMESPACE_BYTES_MAX,
 };
 
@@ -31,7 +30,7 @@ static int take_identity(struct device *device, struct bytes client_id, const ch
     char assigned[32];
     device->is_id_assigned = client_id.length == 0;
     if (device->is_id_assigned) {
-        snprintf(assigned, sizeof assigned, "weir%016" PRIx64, device->records.nonce);
+        snprintf(assigned, sizeof assigned, "weir%016" PRIx64, broker_draw(device->broker));
         client_id = bytes_of_text(assigned);
     }
     struct session_login login;
@@ -56,10 +55,6 @@ static void take_will(struct device *device, const struct packet_connect *connec
     }
     device->will_events = (uint32_t)count;
     device->will_delay_s = connect->will_delay_s;
-    if (count > 0 && device->broker->orphans_count >= ORPHANS_MAX) {
-        device_close(device, CODE_BUSY,
-                     "too many wills wait at this node: use another node, or shorter delays");
-    }
 }
 
 void admission_take_connect(struct device *device, const struct packet_connect *connect,
@@ -183,17 +178,19 @@ static int succeed(struct device *device, const struct session_record *earlier)
             return ERR_MEMORY;
         }
     }
-    // A record that may be outdated does not know all packet ids in use, so a late PUBACK could fit
-    // another message.
-    struct window *window = &device->filters.window;
-    if (device->has_session && earlier->state == RECORD_CONNECTED) {
-        window->first_packet_id = (uint16_t)(earlier->first_packet_id + UINT16_MAX / 3);
-    } else if (device->has_session && window_inherit(window, earlier)) {
+    if (device->has_session && records_inherit_window(device, earlier)) {
         return ERR_MEMORY;
     }
     return device->has_session && trusts_receipts(device, earlier)
                ? receipts_inherit(&device->publishing.receipts, earlier->receipts)
                : 0;
+}
+
+bool admission_expects_ending(const struct device *device)
+{
+    const struct session_record *newest = records_next_held(device, NULL);
+    return newest && newest->state == RECORD_CONNECTED &&
+           (newest->will_events > 0 || newest->expiry_s > 0);
 }
 
 void admission_register(struct device *device)

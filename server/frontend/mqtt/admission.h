@@ -10,6 +10,9 @@ uint32_t admission_packet_bytes_max(const struct service *service);
 void admission_take_connect(struct device *device, const struct packet_connect *connect,
                             const char *address);
 
+// Whether the held records show an open connection whose will or progress matters.
+bool admission_expects_ending(const struct device *device);
+
 // The session's records are held. Decides what continues, and writes the first record.
 void admission_register(struct device *device);
 

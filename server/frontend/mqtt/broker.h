@@ -4,8 +4,14 @@
 #include "proto/base/hash_table.h"
 #include "proto/base/list.h"
 #include "server/frontend/mqtt/reader.h"
+#include "server/frontend/mqtt/settings.h"
 #include "server/session/resident.h"
 #include "server/session/timer.h"
+
+// Of all sessions of this front end. They also ignore gaps.
+enum { MQTT_FEATURES = FEATURE_NUMBERS | FEATURE_GONE };
+
+enum { RECOVER_ALL = 0 }; // as a due time: also ends the connections that are open in their records
 
 struct broker {
     struct resident resident;
@@ -16,7 +22,6 @@ struct broker {
 
     struct hash_table devices; // those with records, by their key
     struct list_node orphans;  // the devices without a connection
-    uint32_t orphans_count;
 
     struct mqtt_reader watcher; // of all records, while there are devices
     struct version_vector watched;
@@ -27,13 +32,46 @@ struct broker {
     struct list_node awaited;
     uint64_t await_id; // 0: no wait is open
 
+    // Searches this node's records for the open connections and the wills that no device has. Each
+    // loop takes its own records, and the first also those of the earlier runs.
     struct {
-        struct mqtt_reader reader; // of this node's records
-        struct event_id until;     // the last event of the earlier runs; none: they are done
-        struct instant at;
+        struct mqtt_reader reader;
+        uint64_t earlier_counter; // the last of the earlier runs, or 0
+        uint64_t from_ms;         // the search is for the wills that are due from then on,
+        uint64_t until_ms;        // and up to then
+        uint64_t next_ms;       // `from_ms` of the next search, which begins then; UINT64_MAX: none
+        uint32_t records_count; // that the search has read
+        uint32_t devices_count;
+        struct instant at; // it goes on no earlier
     } recovery;
 
+    uint32_t mark; // the high half of its devices' nonces
+    uint32_t devices_made;
+    struct mqtt_shared *shared;
+    struct mqtt_shared unshared;
     size_t filters_bytes;
     struct buffer packets;          // scratch
     struct buffer subscription_ids; // scratch
 };
+
+// Opens a session with the node's own rights, for which the broker serves this owner. ERR_MEMORY.
+int broker_open_session(struct broker *broker, void *owner,
+                        struct session **session_out) MUST_CHECK;
+
+// Asks for a recovery of the wills that are due from this time on.
+void broker_plan_recovery(struct broker *broker, uint64_t due_ms);
+
+// Returns a number that is not expected to repeat.
+uint64_t broker_draw(struct broker *broker);
+
+// Copies the events that this node can deliver now. ERR_MEMORY.
+int broker_copy_end(const struct broker *broker, struct version_vector *out) MUST_CHECK;
+
+// Returns whether the time has come, and otherwise asks for a turn then.
+bool broker_is_time(struct broker *broker, struct instant at);
+
+// Sets *at to so much later, and asks for a turn then.
+void broker_postpone(struct broker *broker, struct instant *at, int64_t ms);
+
+// Returns a SUBSCRIBE to this pattern, with a new id.
+struct request broker_subscribe_to(struct broker *broker, struct bytes pattern);

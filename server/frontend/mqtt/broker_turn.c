@@ -1,55 +1,20 @@
 #include "server/frontend/mqtt/broker_turn.h"
 
 #include <assert.h>
-#include <stdio.h>
 #include <stdlib.h>
 
 #include "proto/model/cluster/format.h"
 #include "server/frontend/mqtt/device_turn.h"
 #include "server/frontend/mqtt/records.h"
+#include "server/frontend/mqtt/recovery.h"
 #include "server/session/node_facts.h"
 #include "server/session/readiness.h"
 
 enum {
     OWNERS_PER_TURN_MAX = 256,
     RECORDS_PER_TURN_MAX = 4096,
-    RECOVERIES_PER_STEP = 128,
-    RECOVERY_STEP_MS = 20,
     RETRY_MS = 250,
 };
-
-static void timer_expired(struct timer *timer)
-{
-    session_wake(container_of(timer, struct broker, timer)->session);
-}
-
-// Returns whether the time has come, and otherwise asks for a turn then.
-static bool is_time(struct broker *broker, struct instant at)
-{
-    if (instant_reached(at, service_now(broker->service))) {
-        return true;
-    }
-    if ((!timer_is_set(&broker->timer) || at.ns < broker->timer.at.ns) &&
-        timer_set(service_timers(broker->service), &broker->timer, at)) {
-        session_wake(broker->session);
-    }
-    return false;
-}
-
-static void postpone(struct broker *broker, struct instant *at, int64_t ms)
-{
-    *at = instant_add(service_now(broker->service), duration_ms(ms));
-    (void)is_time(broker, *at);
-}
-
-static struct request subscribe_to(struct broker *broker, struct bytes pattern)
-{
-    return (struct request){
-        .kind = REQUEST_SUBSCRIBE,
-        .id = ++broker->last_request,
-        .subscribe = {.entries = {{pattern, .dots = DOTS_MATCHED}}, .entries_count = 1},
-    };
-}
 
 // --- The watcher -------------------------------------------------------------------------------
 
@@ -59,7 +24,7 @@ static int open_watcher(struct broker *broker)
     if (version_vector_encode(&broker->watched, &cursor)) {
         return ERR_MEMORY;
     }
-    struct request request = subscribe_to(broker, bytes_of_text(SESSIONS_PREFIX "**"));
+    struct request request = broker_subscribe_to(broker, bytes_of_text(SESSIONS_PREFIX "**"));
     request.subscribe.start = START_AT_CURSOR;
     request.subscribe.start_cursor = buffer_bytes(&cursor);
     return mqtt_reader_open(&broker->watcher, broker->session, &request);
@@ -96,10 +61,10 @@ static void watch(struct broker *broker)
         session_wake(broker->session);
     } else if (watcher->has_ended) {
         mqtt_reader_close(watcher, broker->session);
-        postpone(broker, &broker->watch_at, RETRY_MS);
-    } else if (!mqtt_reader_is_open(watcher) && is_time(broker, broker->watch_at) &&
+        broker_postpone(broker, &broker->watch_at, RETRY_MS);
+    } else if (!mqtt_reader_is_open(watcher) && broker_is_time(broker, broker->watch_at) &&
                open_watcher(broker) != 0) {
-        postpone(broker, &broker->watch_at, RETRY_MS);
+        broker_postpone(broker, &broker->watch_at, RETRY_MS);
     }
 }
 
@@ -128,70 +93,6 @@ static void await_members(struct broker *broker)
     }
 }
 
-// --- Recovery ----------------------------------------------------------------------------------
-
-// ERR_MEMORY.
-static int recover_record(struct broker *broker, const struct read_event *read)
-{
-    struct session_record record;
-    if (read->id.counter > broker->recovery.until.counter ||
-        session_record_decode(&read->event, read->id, read->timestamp_ms, &record) ||
-        (record.state != RECORD_CONNECTED && record.will_events == 0)) {
-        return 0;
-    }
-    struct device *device = device_new(broker);
-    if (!device) {
-        return ERR_MEMORY;
-    }
-    device->recovered = read->id;
-    device->records.is_kept = true;
-    if (session_key_init(&device->records.key, record.client_id) ||
-        device_set_identity(device, record.client_id, record.address, &record.login) ||
-        broker_open_session(broker, device, &device->session)) {
-        device_free(device);
-        return ERR_MEMORY;
-    }
-    device_release(device);
-    device_start(device);
-    return 0;
-}
-
-static int open_recovery(struct broker *broker)
-{
-    char pattern[SESSION_NAME_BYTES_MAX];
-    snprintf(pattern, sizeof pattern, SESSIONS_PREFIX "*/%u", broker->recovery.until.actor);
-    struct request request = subscribe_to(broker, bytes_of_text(pattern));
-    request.subscribe.end = END_NOW;
-    request.subscribe.is_latest = true;
-    return mqtt_reader_open(&broker->recovery.reader, broker->session, &request);
-}
-
-// The clients may have moved to other nodes, whose records this node should get first.
-static void recover(struct broker *broker)
-{
-    struct mqtt_reader *reader = &broker->recovery.reader;
-    if (event_id_is_none(broker->recovery.until) || !is_time(broker, broker->recovery.at)) {
-        return;
-    }
-    if ((!mqtt_reader_is_open(reader) && open_recovery(broker) != 0) ||
-        (reader->block && !service_has_heard_members(broker->service))) {
-        postpone(broker, &broker->recovery.at, RETRY_MS);
-        return;
-    }
-    const uint32_t orphans_max = broker->orphans_count + RECOVERIES_PER_STEP;
-    struct read_event read;
-    while (broker->orphans_count < orphans_max && mqtt_reader_peek(reader, &read) &&
-           recover_record(broker, &read) == 0) {
-        mqtt_reader_pass(reader, broker->session, &read);
-    }
-    if (reader->block) {
-        postpone(broker, &broker->recovery.at, RECOVERY_STEP_MS);
-    } else if (reader->has_ended) {
-        mqtt_reader_close(reader, broker->session);
-        broker->recovery.until = (struct event_id){0};
-    }
-}
-
 // --- Turns -------------------------------------------------------------------------------------
 
 static void take_items(struct broker *broker)
@@ -203,11 +104,8 @@ static void take_items(struct broker *broker)
             mqtt_reader_take(&broker->watcher, &item);
         } else if (head->id == broker->await_id) {
             end_await(broker);
-        } else if (head->id == broker->recovery.reader.id && head->kind == REPLY_ERROR) {
-            mqtt_reader_close(&broker->recovery.reader, broker->session);
-            postpone(broker, &broker->recovery.at, 20 * RETRY_MS);
         } else if (head->id == broker->recovery.reader.id) {
-            mqtt_reader_take(&broker->recovery.reader, &item);
+            recovery_take_item(broker, &item);
         }
         block_unref(item.block);
     }
@@ -220,7 +118,7 @@ static void serve_own(struct broker *broker)
         end_await(broker);
         return;
     }
-    recover(broker);
+    recovery_advance(broker);
     watch(broker);
     await_members(broker);
 }
@@ -284,7 +182,7 @@ static void free_broker(struct resident *resident)
     free(broker);
 }
 
-struct broker *broker_of(struct service *service)
+struct broker *broker_of(struct service *service, const struct mqtt_settings *settings)
 {
     struct broker *broker = NULL;
     if (service_resident(service)) {
@@ -292,7 +190,9 @@ struct broker *broker_of(struct service *service)
     } else if ((broker = calloc(1, sizeof *broker)) != NULL) {
         broker->resident = (struct resident){.turn = turn, .stop = stop, .free = free_broker};
         broker->service = service;
-        broker->timer.expired = timer_expired;
+        broker->shared = settings && settings->shared ? settings->shared : &broker->unshared;
+        broker->mark = (uint32_t)broker_draw(broker);
+        broker->recovery.next_ms = UINT64_MAX;
         broker->watch_at = broker->recovery.at = service_now(service);
         list_init(&broker->orphans);
         list_init(&broker->waiting);
@@ -305,18 +205,18 @@ struct broker *broker_of(struct service *service)
     return broker;
 }
 
-int broker_recover(struct service *service)
+int broker_recover(struct service *service, const struct mqtt_settings *settings)
 {
     const struct event_id last = service_own_last(service);
     if (last.counter == 0 || service_format(service) < FORMAT_MQTT ||
         service_is_read_only(service)) {
         return 0;
     }
-    struct broker *broker = broker_of(service);
+    struct broker *broker = broker_of(service, settings);
     if (!broker) {
         return ERR_MEMORY;
     }
-    broker->recovery.until = last;
-    session_wake(broker->session);
+    broker->recovery.earlier_counter = last.counter;
+    broker_plan_recovery(broker, RECOVER_ALL);
     return 0;
 }

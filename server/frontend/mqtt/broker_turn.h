@@ -5,8 +5,8 @@
 #include "server/frontend/mqtt/broker.h"
 
 // Returns the loop's broker, which it makes when first asked. Returns NULL without memory.
-struct broker *broker_of(struct service *service);
+struct broker *broker_of(struct service *service, const struct mqtt_settings *settings);
 
 // Ends the sessions that were connected when the node stopped, and publishes their wills.
 // ERR_MEMORY.
-int broker_recover(struct service *service) MUST_CHECK;
+int broker_recover(struct service *service, const struct mqtt_settings *settings) MUST_CHECK;

@@ -52,7 +52,7 @@ static struct mqtt_connection *connection_of(const struct frontend *frontend)
 
 static int mqtt_start(struct service *service, const void *settings)
 {
-    return broker_recover(service);
+    return broker_recover(service, settings);
 }
 
 static int mqtt_open(const struct frontend_config *config, struct frontend **frontend_out)
@@ -201,7 +201,7 @@ static void take_connect(struct mqtt_connection *connection, const struct packet
         end_with(connection, refusal.code, refusal.why.text);
         return;
     }
-    struct broker *broker = broker_of(config->service);
+    struct broker *broker = broker_of(config->service, config->settings);
     struct device *device = broker ? device_new(broker) : NULL;
     if (!device) {
         session_close(session);

@@ -144,19 +144,3 @@ void device_close_for_error(struct device *device, const struct reply *error)
                (const char *)error->error.text.data);
     device_close(device, device_code_of(device, (enum wire_error)error->error.code), why.text);
 }
-
-int broker_open_session(struct broker *broker, void *owner, struct session **session_out)
-{
-    int err = session_open_resident(broker->service, owner, session_out);
-    if (err == 0) {
-        session_set_protocol(*session_out, PROTOCOL_MQTT);
-        session_set_features(*session_out, MQTT_FEATURES);
-        session_ignore_gaps(*session_out);
-    }
-    return err;
-}
-
-int broker_copy_end(const struct broker *broker, struct version_vector *out)
-{
-    return version_vector_copy(out, service_served(broker->service));
-}

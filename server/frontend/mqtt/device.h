@@ -8,17 +8,14 @@
 #include "server/frontend/mqtt/receipts.h"
 #include "server/frontend/output.h"
 
-// Of all sessions of this front end. They also ignore gaps.
-enum { MQTT_FEATURES = FEATURE_NUMBERS | FEATURE_GONE };
-
 enum device_state {
     DEVICE_AWAITING,    // the events that the linked members have
     DEVICE_LOADING,     // the session's records
+    DEVICE_WAITING,     // for the last record of the previous connection, which may have just ended
     DEVICE_REGISTERING, // its first record is being stored
     DEVICE_CONNECTED,
-    DEVICE_CLOSING,  // it takes and delivers nothing; its produces are being stored
-    DEVICE_ENDING,   // its connection has ended; its last record or its will is being stored
-    DEVICE_DELAYING, // the same, until the next of these writes is due
+    DEVICE_CLOSING, // it takes and delivers nothing; its produces are being stored
+    DEVICE_ENDING,  // its connection has ended; its last record or its will is being stored
     DEVICE_DONE,
 };
 
@@ -123,7 +120,9 @@ struct device {
     uint32_t will_events;
     uint32_t will_delay_s;
     bool is_will_sent;
-    bool needs_last_record;
+    struct instant waits_until; // DEVICE_WAITING
+    bool has_waited;
+    bool is_counted_as_ending;
     struct event_id recovered; // its record from an earlier run of this node; usually none
 
     struct filter_set filters;
@@ -170,10 +169,3 @@ void device_close_for_error(struct device *device, const struct reply *error);
 enum mqtt_code device_code_of(const struct device *device, enum wire_error error);
 
 void device_log(const struct device *device, const char *text);
-
-// Opens a session with the node's own rights, for which the broker serves this owner. ERR_MEMORY.
-int broker_open_session(struct broker *broker, void *owner,
-                        struct session **session_out) MUST_CHECK;
-
-// Copies the events that this node can deliver now. ERR_MEMORY.
-int broker_copy_end(const struct broker *broker, struct version_vector *out) MUST_CHECK;

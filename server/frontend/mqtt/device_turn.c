@@ -12,7 +12,12 @@
 #include "server/session/node_facts.h"
 #include "server/session/readiness.h"
 
-enum { TURN_WORK = 64 * 1024 }; // about a millisecond
+enum {
+    TURN_WORK = 64 * 1024, // about a millisecond
+    PREDECESSOR_MS = 300,  // for an ending at another node, which may wait for a patient produce
+    PREDECESSOR_MS_MAX = 10000,
+    PREDECESSOR_LOOK_MS = 20,
+};
 
 struct device *device_new(struct broker *broker)
 {
@@ -27,44 +32,41 @@ struct device *device_new(struct broker *broker)
     list_init(&device->records.held);
     filter_set_init(&device->filters, &broker->filters_bytes, service_seed(service));
     publishing_init(&device->publishing);
-    uint64_t *nonce = &device->records.nonce;
-    if (!service_random(service, (uint8_t *)nonce, sizeof *nonce)) {
-        *nonce = service_seed(service) + service_wall_ms(service) + (++broker->last_request << 44);
-    }
+    device->records.nonce = (uint64_t)broker->mark << 32 | ++broker->devices_made;
     return device;
 }
 
-static void wake_namesakes(const struct device *device)
+static atomic_uint *endings_of(const struct device *device)
 {
-    const struct session_key *key = &device->records.key;
-    for (struct device *other = device_next_with_key(device->broker, NULL, key); other;
-         other = device_next_with_key(device->broker, other, key)) {
-        if (other->state == DEVICE_AWAITING) {
-            device_wake(other);
-        }
-    }
+    return &device->broker->shared->ending[device->node.hash % MQTT_ENDING_BUCKETS];
 }
 
-static void set_awaited(struct device *device, bool is_awaited)
+// Tells a stopping node, and the client's next connection, whether they should wait for the device.
+static void publish_state(struct device *device)
 {
+    const enum device_state state = device->state;
+    bool is_awaited = device->is_watched && state >= DEVICE_REGISTERING && state != DEVICE_DONE;
+    bool is_ending = is_awaited && state >= DEVICE_CLOSING && !device->is_casual;
     if (device->is_awaited != is_awaited) {
         device->is_awaited = is_awaited;
         readiness_count_request(device_service(device), is_awaited ? 1 : -1);
+    }
+    if (device->is_counted_as_ending != is_ending) {
+        device->is_counted_as_ending = is_ending;
+        atomic_fetch_add(endings_of(device), is_ending ? 1u : -1u);
     }
 }
 
 void device_free(struct device *device)
 {
     struct broker *broker = device->broker;
-    set_awaited(device, false);
+    device->state = DEVICE_DONE;
+    publish_state(device);
     if (device->is_watched) {
         hash_table_remove(&broker->devices, &device->node);
-        wake_namesakes(device);
     }
-    if (!list_is_empty(&device->link)) {
-        list_remove(&device->link);
-        broker->orphans_count--;
-    }
+    broker->recovery.devices_count -= !event_id_is_none(device->recovered);
+    list_remove(&device->link);
     list_remove(&device->await_link);
     timer_clear(service_timers(broker->service), &device->timer);
     delivery_end(device);
@@ -114,7 +116,6 @@ void device_release(struct device *device)
     }
     device->output = NULL;
     list_append(&device->broker->orphans, &device->link);
-    device->broker->orphans_count++;
     session_set_resident(device->session, device);
 }
 
@@ -129,30 +130,48 @@ static void take_items(struct device *device)
     }
 }
 
-// A client often returns while its last record and its will are on their way. Without them, it
-// would get its last messages again, and publish that will a second time.
-static bool has_ending_namesake(const struct device *device)
+// A client often returns before the end of its previous connection is stored. It would then get its
+// last messages again, and a will would be published twice, or after a DISCONNECT.
+static void wait_for_predecessor(struct device *device)
 {
-    const struct session_key *key = &device->records.key;
-    for (const struct device *other = device_next_with_key(device->broker, NULL, key); other;
-         other = device_next_with_key(device->broker, other, key)) {
-        if ((other->state == DEVICE_CLOSING || other->state == DEVICE_ENDING) &&
-            !other->is_casual && !other->is_superseded &&
-            !event_id_is_none(other->records.connection)) {
-            return true;
-        }
+    const struct instant now = service_now(device_service(device));
+    const struct instant latest = instant_add(device->waits_until, duration_ms(PREDECESSOR_MS_MAX));
+    if (!admission_expects_ending(device)) {
+        admission_register(device);
+    } else if (!instant_reached(device->waits_until, now)) {
+        device_wake_at(device, device->waits_until);
+    } else if (atomic_load(endings_of(device)) > 0 && !instant_reached(latest, now)) {
+        device_wake_at(device, instant_add(now, duration_ms(PREDECESSOR_LOOK_MS)));
+    } else {
+        device->has_waited = true;
+        device->state = DEVICE_LOADING; // the watcher may be behind
+        device_wake(device);
     }
-    return false;
+}
+
+static void end_load(struct device *device)
+{
+    if (!event_id_is_none(device->recovered)) {
+        ending_recover(device);
+    } else if (device->has_waited) {
+        admission_register(device);
+    } else {
+        device->state = DEVICE_WAITING;
+        device->waits_until =
+            instant_add(service_now(device_service(device)), duration_ms(PREDECESSOR_MS));
+    }
 }
 
 static void advance_opening(struct device *device)
 {
-    if (device->state == DEVICE_AWAITING && list_is_empty(&device->await_link) &&
-        !has_ending_namesake(device)) {
+    if (device->state == DEVICE_AWAITING && list_is_empty(&device->await_link)) {
         device->state = DEVICE_LOADING;
     }
     if (device->state == DEVICE_LOADING && (device->is_id_assigned || records_load(device))) {
-        (event_id_is_none(device->recovered) ? admission_register : ending_recover)(device);
+        end_load(device);
+    }
+    if (device->state == DEVICE_WAITING) {
+        wait_for_predecessor(device);
     }
     if (device->state == DEVICE_REGISTERING &&
         (device->is_casual || !event_id_is_none(device->records.connection))) {
@@ -172,7 +191,6 @@ static void check_node(struct device *device)
 
 void device_turn(struct device *device)
 {
-    const enum device_state before = device->state;
     int64_t work = TURN_WORK;
     check_node(device);
     do {
@@ -186,15 +204,11 @@ void device_turn(struct device *device)
     if (!device->output && device_has_closed(device)) {
         ending_begin(device);
     }
-    if (device->state == DEVICE_ENDING || device->state == DEVICE_DELAYING) {
+    if (device->state == DEVICE_ENDING) {
         ending_advance(device);
     }
     if (device->state != DEVICE_DONE) {
         publishing_submit(device);
     }
-    if (device->state == DEVICE_DELAYING && before != DEVICE_DELAYING) {
-        wake_namesakes(device);
-    }
-    set_awaited(device, device->is_watched && device->state >= DEVICE_REGISTERING &&
-                            device->state <= DEVICE_ENDING);
+    publish_state(device);
 }

@@ -1,5 +1,6 @@
 // The client's token may be gone by now, so the node writes as itself, and checks the will's right
-// when it is due. A write that fails is tried again for as long as the node runs.
+// when it is due. A delayed will waits only in the record, and so does one that could not be
+// stored: the recovery finds both.
 
 #include "server/frontend/mqtt/ending.h"
 
@@ -9,51 +10,71 @@
 #include "server/frontend/mqtt/login.h"
 #include "server/frontend/mqtt/publishing.h"
 #include "server/frontend/mqtt/records.h"
-#include "server/session/access/access.h"
 #include "server/session/node_facts.h"
 
-enum {
-    RETRY_MS = 2000,
-    LOOK_MS_MAX = 60000, // the wall clock may be set
-};
-
-static void plan_write(struct device *device, int64_t after_ms)
+uint64_t ending_will_due_ms(uint64_t ended_ms, uint32_t will_delay_s, uint32_t expiry_s)
 {
-    device->state = DEVICE_DELAYING;
-    device->records.due = instant_add(service_now(device_service(device)), duration_ms(after_ms));
+    return ended_ms + (uint64_t)MIN(will_delay_s, expiry_s) * 1000;
+}
+
+static uint64_t will_due_ms(const struct device *device)
+{
+    return ending_will_due_ms(device->ended_ms, device->will_delay_s, device->expiry_s);
+}
+
+static void give_up(struct device *device)
+{
+    broker_plan_recovery(device->broker, RECOVER_ALL);
+    device->state = DEVICE_DONE;
+}
+
+static void begin_write(struct device *device, uint64_t now_ms)
+{
+    const struct service *service = device_service(device);
+    struct bytes will = buffer_bytes(&device->will);
+    device->state = DEVICE_ENDING;
+    device->records.need = RECORD_NEEDED;
+    device->publishing.has_failed = false;
+    if (device->will_events == 0 || will_due_ms(device) > now_ms ||
+        !service_knows_tokens(service)) {
+        return;
+    }
+    if (!device->is_administrator && !login_may_publish(service, &device->login, will)) {
+        device->will_events = 0;
+    } else if (publishing_add_events(&device->publishing, will, device->will_events)) {
+        give_up(device);
+    } else {
+        device->is_will_sent = true;
+    }
 }
 
 void ending_begin(struct device *device)
 {
     struct session *session;
-    if (event_id_is_none(device->records.connection) || device->is_superseded ||
-        broker_open_session(device->broker, device, &session)) {
+    if (event_id_is_none(device->records.connection) || device->is_superseded) {
         device->state = DEVICE_DONE;
+        return;
+    }
+    if (broker_open_session(device->broker, device, &session)) {
+        give_up(device);
         return;
     }
     delivery_end(device);
     session_close(device->session);
     device->session = session;
     device->ended_ms = service_wall_ms(device_service(device));
-    device->publishing.has_failed = false;
-    device->needs_last_record = true;
-    plan_write(device, 0);
+    begin_write(device, device->ended_ms);
 }
 
-static int adopt(struct device *device, const struct session_record *own)
+static int adopt(struct device *device, const struct session_record *own, uint64_t now_ms)
 {
-    struct records *records = &device->records;
-    records->connection = own->connection;
-    records->nonce = own->nonce;
+    device->records.connection = own->connection;
     device->connected_ms = own->connected_ms;
     device->expiry_s = own->expiry_s;
     device->will_events = own->will_events;
     device->will_delay_s = own->will_delay_s;
-    device->needs_last_record = own->state == RECORD_CONNECTED;
-    device->is_casual = own->expiry_s == 0 && own->will_events == 0;
-    device->ended_ms =
-        device->needs_last_record ? service_wall_ms(device_service(device)) : own->ended_ms;
-    if (buffer_append(&device->will, own->will) ||
+    device->ended_ms = own->state == RECORD_CONNECTED ? now_ms : own->ended_ms;
+    if (buffer_append(&device->will, own->will) || records_inherit_window(device, own) ||
         receipts_inherit(&device->publishing.receipts, own->receipts)) {
         return ERR_MEMORY;
     }
@@ -62,67 +83,17 @@ static int adopt(struct device *device, const struct session_record *own)
 
 void ending_recover(struct device *device)
 {
+    const uint64_t now_ms = service_wall_ms(device_service(device));
     const struct session_record *newest = records_next_held(device, NULL);
     while (newest && !login_may_take_over(&newest->login, &device->login)) {
         newest = records_next_held(device, newest);
     }
-    if (!newest || event_id_compare(newest->id, device->recovered) != 0 || adopt(device, newest)) {
+    if (!newest || event_id_compare(newest->id, device->recovered) != 0) {
         device->state = DEVICE_DONE;
+    } else if (adopt(device, newest, now_ms)) {
+        give_up(device);
     } else {
-        plan_write(device, 0);
-    }
-}
-
-// The will is due when its delay has passed, or the session ends.
-static int64_t will_wait_ms(const struct device *device)
-{
-    uint64_t due_ms =
-        device->ended_ms + (uint64_t)MIN(device->will_delay_s, device->expiry_s) * 1000;
-    uint64_t now_ms = service_wall_ms(device_service(device));
-    return due_ms > now_ms && due_ms > device->ended_ms ? (int64_t)(due_ms - now_ms) : 0;
-}
-
-static void begin_write(struct device *device)
-{
-    const struct service *service = device_service(device);
-    bool is_will_due = device->will_events > 0 && will_wait_ms(device) == 0;
-    if (is_will_due && !service_knows_tokens(service)) {
-        plan_write(device, RETRY_MS);
-        return;
-    }
-    if (!is_will_due && !device->needs_last_record) {
-        plan_write(device, MIN(will_wait_ms(device), LOOK_MS_MAX));
-        return;
-    }
-    struct bytes will = buffer_bytes(&device->will);
-    if (is_will_due && !device->is_administrator &&
-        !login_may_publish(service, &device->login, will)) {
-        device->will_events = 0;
-    } else if (is_will_due &&
-               publishing_add_events(&device->publishing, will, device->will_events)) {
-        plan_write(device, RETRY_MS);
-        return;
-    }
-    device->is_will_sent = is_will_due && device->will_events > 0;
-    device->records.need = RECORD_NEEDED;
-    device->needs_last_record = true;
-    device->state = DEVICE_ENDING;
-}
-
-static void end_write(struct device *device)
-{
-    if (device->publishing.has_failed) {
-        device->publishing.has_failed = false;
-        device->is_will_sent = false;
-        plan_write(device, RETRY_MS);
-        return;
-    }
-    device->needs_last_record = false;
-    counter_add(&service_metrics(device_service(device))->mqtt_wills, device->is_will_sent);
-    if (device->will_events > 0 && !device->is_will_sent) {
-        plan_write(device, 0);
-    } else {
-        device->state = DEVICE_DONE;
+        begin_write(device, now_ms);
     }
 }
 
@@ -130,17 +101,13 @@ void ending_advance(struct device *device)
 {
     if (device->is_superseded) {
         device->state = DEVICE_DONE;
-        return;
-    }
-    if (device->state == DEVICE_ENDING && device->records.need != RECORD_NEEDED &&
-        publishing_is_idle(&device->publishing)) {
-        end_write(device);
-    }
-    if (device->state == DEVICE_DELAYING &&
-        instant_reached(device->records.due, service_now(device_service(device)))) {
-        begin_write(device);
-    }
-    if (device->state == DEVICE_DELAYING) {
-        device_wake_at(device, device->records.due);
+    } else if (device->publishing.has_failed) {
+        give_up(device);
+    } else if (device->records.need != RECORD_NEEDED && publishing_is_idle(&device->publishing)) {
+        counter_add(&service_metrics(device_service(device))->mqtt_wills, device->is_will_sent);
+        if (device->will_events > 0 && !device->is_will_sent) {
+            broker_plan_recovery(device->broker, will_due_ms(device));
+        }
+        device->state = DEVICE_DONE;
     }
 }

@@ -10,5 +10,8 @@ void ending_begin(struct device *device);
 // connection has the session.
 void ending_recover(struct device *device);
 
-// For DEVICE_ENDING and DEVICE_DELAYING.
+// For DEVICE_ENDING. The device is done when its produce is answered.
 void ending_advance(struct device *device);
+
+// A will is due when its delay has passed, or its session ends.
+uint64_t ending_will_due_ms(uint64_t ended_ms, uint32_t will_delay_s, uint32_t expiry_s);

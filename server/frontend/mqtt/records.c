@@ -103,7 +103,7 @@ bool records_load(struct device *device)
     struct records *records = &device->records;
     if (mqtt_reader_is_done(&records->reader)) {
         mqtt_reader_close(&records->reader, device->session);
-        if (!records->is_read_outdated || records->reads_count == READS_MAX) {
+        if (!records->is_read_outdated || records->reads_count >= READS_MAX) {
             return true;
         }
     }
@@ -220,6 +220,18 @@ int records_absorb(struct device *device, bool resumes)
     }
     drop_held(&device->records);
     return err;
+}
+
+// The record of an open connection does not know all packet ids in use. A late PUBACK could then
+// fit another message, so the new ids begin far away.
+int records_inherit_window(struct device *device, const struct session_record *record)
+{
+    struct window *window = &device->filters.window;
+    if (record->state != RECORD_CONNECTED) {
+        return window_inherit(window, record);
+    }
+    window->first_packet_id = (uint16_t)(record->first_packet_id + UINT16_MAX / 3);
+    return 0;
 }
 
 // The session has changed at a node from which this one had not heard when the client connected.

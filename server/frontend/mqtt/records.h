@@ -29,6 +29,9 @@ const struct session_record *records_next_held(const struct device *device,
 // them. Then it holds no records. ERR_MEMORY.
 int records_absorb(struct device *device, bool resumes) MUST_CHECK;
 
+// Continues the packet ids of that record. ERR_MEMORY.
+int records_inherit_window(struct device *device, const struct session_record *record) MUST_CHECK;
+
 // Whether records are held, and the device's own first record is not on its way.
 bool records_can_judge(const struct device *device);
 
