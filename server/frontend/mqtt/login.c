@@ -44,11 +44,14 @@ bool login_is_valid(const struct service *service, const struct session_login *l
 bool login_may_publish(const struct service *service, const struct session_login *login,
                        struct bytes events)
 {
+    struct event event;
+    if (event_next(&events, &event) || event.data.length > service_data_bytes_max(service)) {
+        return false;
+    }
     if (login->name.length == 0) {
         return service_is_open(service);
     }
     const struct access_token *token = find_token(service, login);
-    struct event event;
-    return token && event_next(&events, &event) == 0 &&
+    return token &&
            (token->rights.is_admin || rights_cover_name(&token->rights.produce, event.name));
 }

@@ -17,6 +17,6 @@ bool login_may_take_over(const struct session_login *successor, const struct ses
 // Whether the login's token is still valid.
 bool login_is_valid(const struct service *service, const struct session_login *login);
 
-// Whether the login may produce the first of these events now.
+// Whether the login may produce the first of these events now, and at this node.
 bool login_may_publish(const struct service *service, const struct session_login *login,
                        struct bytes events);
