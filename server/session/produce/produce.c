@@ -226,6 +226,7 @@ void produce_submit(struct session *session, const struct request *request)
         .count = request->produce.events_count,
         .data_bytes_max = service->node->data_bytes_max,
         .rights = session->rights,
+        .are_plain = true,
         .is_of_mqtt = session->protocol == PROTOCOL_MQTT && request->produce.local_key.length == 0,
     };
     struct produce_draft draft;

@@ -66,21 +66,46 @@ static enum wire_error refuse_event(enum wire_error error, uint32_t index, uint3
     return error;
 }
 
+int produce_check_ttl(const struct rights *rights, const struct event *event, struct reason *reason)
+{
+    if (!rights || event_ttl_ms(event) == 0 || rights_cover_name(&rights->trim, event->name)) {
+        return 0;
+    }
+    return reason_set(reason, ERR_INVALID,
+                      "a time to live needs the right to trim %.*s, which this token lacks: "
+                      "ask an administrator for it",
+                      shown_length(event->name), (const char *)event->name.data);
+}
+
+// Whether a link or an import has copied the event. Any producer can claim that, but gains no more
+// than over MQTT: its own event expires, and no reader is stopped.
+static bool is_copy(const struct event *event)
+{
+    struct bytes rest = event->attributes;
+    struct attribute attribute;
+    size_t count;
+    int err = attributes_begin(&rest, &count);
+    for (size_t i = 0; err == 0 && i < count && attributes_next(&rest, &attribute) == 0; i++) {
+        if (bytes_equal(attribute.key, bytes_of_text("copied-via")) ||
+            bytes_equal(attribute.key, bytes_of_text("original-id"))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Returns an error, with a reason, if the event has a time to live that the token may not give.
-static int note_ttl(const struct rights *rights, const struct event *event,
-                    struct produce_draft *draft, struct reason *reason)
+static int note_ttl(const struct service *service, const struct produce_input *input,
+                    const struct event *event, struct produce_draft *draft, struct reason *reason)
 {
     if (event_ttl_ms(event) == 0) {
         return 0;
     }
     draft->has_ttl = true;
-    if (rights && !rights_cover_name(&rights->trim, event->name)) {
-        return reason_set(reason, ERR_INVALID,
-                          "a time to live needs the right to trim %.*s, which this token lacks: "
-                          "ask an administrator for it",
-                          shown_length(event->name), (const char *)event->name.data);
-    }
-    return 0;
+    bool needs_no_right = !input->rights || input->is_of_mqtt ||
+                          (input->are_plain && node_has_transient(service->node) &&
+                           event_is_transient(event) && is_copy(event));
+    return needs_no_right ? 0 : produce_check_ttl(input->rights, event, reason);
 }
 
 // Validates an event of MQTT's folders as if it had an ordinary name.
@@ -160,7 +185,7 @@ events_walk(struct service *service, const struct produce_input *input, const st
         }
         if (event.attributes.length > 0) {
             note_parent(service, &event, draft);
-            if (note_ttl(input->is_of_mqtt ? NULL : rights, &event, draft, &why)) {
+            if (note_ttl(service, input, &event, draft, &why)) {
                 return refuse_event(WIRE_DENIED, i, count, &why, reason);
             }
         }

@@ -5,6 +5,7 @@
 #include "proto/model/numbered/numbered.h"
 #include "proto/model/requests/reply.h"
 
+struct event;
 struct rights;
 struct service;
 
@@ -31,6 +32,7 @@ struct produce_input {
     uint64_t data_bytes_max;
     const struct rights *rights; // NULL: all
     bool is_of_mqtt; // it may use the folders of MQTT, and needs no right for a time to live
+    bool are_plain;  // neither numbered nor timers, so transient copies need no such right either
 };
 
 // Checks the limits, every event and the rights, and cuts the events into runs. Returns 0, or the
@@ -51,6 +53,11 @@ enum wire_error produce_check_local(struct service *service, const struct produc
                                     struct bytes key, struct buffer *out,
                                     struct produce_draft *draft_out,
                                     struct reason *reason) MUST_CHECK;
+
+// Returns ERR_INVALID, with a reason, if the event has a time to live and the rights lack the right
+// to trim it. `rights` may be NULL.
+int produce_check_ttl(const struct rights *rights, const struct event *event,
+                      struct reason *reason) MUST_CHECK;
 
 // Returns a hash of the checked events, which tells a repeat from another produce under the same
 // tag. It samples them, and leaves out their attributes, because proxies change tracing headers.

@@ -75,6 +75,7 @@ static enum wire_error validate_events(const struct parts_check *check, uint32_t
     struct produce_draft draft;
     input.events = bytes_of(check->events.data, check->events.length - rest.length);
     input.count = count;
+    input.are_plain = true;
     return produce_check(check->service, &input, &draft, why);
 }
 
@@ -98,6 +99,10 @@ static enum wire_error take_events(struct parts_check *check, const struct step 
                        i + 1, is_timer ? "a timer" : "an expectation",
                        is_timer ? "request or part" : "part");
             return WIRE_INVALID_ARGUMENT;
+        }
+        if (part->kind != PART_PLAIN && produce_check_ttl(check->input->rights, &event, &room)) {
+            reason_set(why, 0, "event %u: %s", i + 1, room.text);
+            return WIRE_DENIED;
         }
         check->timers_count += is_timer;
         bool needs_room = part->kind != PART_PLAIN || (is_first && check->has_key);
@@ -212,8 +217,10 @@ enum wire_error transaction_check(struct service *service, const struct produce_
                    "without events cannot have one");
         return WIRE_INVALID_ARGUMENT;
     }
+    struct produce_input as_plain = *input; // take_events is stricter with the other parts
+    as_plain.are_plain = true;
     check.are_events_valid =
-        input->count > 0 && produce_check(service, input, draft_out, reason) == 0;
+        input->count > 0 && produce_check(service, &as_plain, draft_out, reason) == 0;
     enum wire_error error = check_parts(&check, draft_out, reason);
     assert(error || check.are_events_valid || input->count == 0);
     draft_out->name = check.first_name;
