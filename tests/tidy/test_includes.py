@@ -95,7 +95,7 @@ TABLE = {
     + session("produce/missing_causes", "produce/numbered", "produce/numbered_request")
     + session("produce/produce", "produce/produce_pace", "produce/produce_queue")
     + session("produce/inquiry", "produce/local_key", "produce/replica_wait")
-    + session("produce/refusals", "query/number_lookup", "query/query")
+    + session("produce/refusals", "produce/transient", "query/number_lookup", "query/query")
     + session("subscription/kept", "subscription/subscription"),
     "server/session/access": PART_OF_SESSION
     + session("call", "timer")

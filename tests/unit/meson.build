@@ -147,6 +147,7 @@ unit_tests += {
       'session/service_live',
       'session/service_mqtt',
       'session/service_numbers',
+      'session/service_patient',
       'session/service_places',
       'session/service_produce',
       'session/service_query',
@@ -331,7 +332,7 @@ unit_tests += {
   },
   'server/retention': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
-    'names': ['done_history', 'expiry', 'histogram', 'keeper', 'missing_changes', 'mqtt_folders', 'mqtt_sessions', 'newest_events', 'pacer', 'parked', 'policies', 'slow_clock', 'superseded', 'timestamps'],
+    'names': ['done_history', 'expiry', 'histogram', 'keeper', 'missing_changes', 'mqtt_folders', 'mqtt_sessions', 'newest_events', 'pacer', 'parked', 'policies', 'slow_clock', 'superseded', 'timestamps', 'transient'],
     'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
   },
   'server/cluster/failing': {

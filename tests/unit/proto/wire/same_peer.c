@@ -168,6 +168,7 @@ static void assert_same_heartbeat(const struct peer_heartbeat *a, const struct p
     assert_same_text(a->access_held, b->access_held);
     ck_assert(a->has_alarms == b->has_alarms);
     ck_assert_uint_eq(a->pace, b->pace);
+    ck_assert(a->is_low_on_space == b->is_low_on_space);
     assert_same_text(a->alarms, b->alarms);
 }
 

@@ -265,7 +265,8 @@ static void sample_heartbeat(struct sample *sample, struct peer_heartbeat *heart
     heartbeat->access_held = text(sample, NAME_BYTES_MAX);
     heartbeat->has_alarms = true;
     heartbeat->alarms = text(sample, NAME_BYTES_MAX);
-    heartbeat->pace = 1 + number(sample, 40);
+    heartbeat->pace = number(sample, 40);
+    heartbeat->is_low_on_space = true;
 }
 
 static void sample_pull(struct sample *sample, struct peer_pull *pull)

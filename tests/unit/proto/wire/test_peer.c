@@ -155,7 +155,7 @@ static void missing_elements(decode_function *decoder, struct bytes message)
     uint32_t optional = is_forward_end(message) ? (uint32_t)message_elements(message) - 3 : 0;
     optional = is_hello(message) ? 2 : optional;
     uint8_t kind = message.data[0] < 0xa0 ? message.data[1] : 0;
-    optional = kind == PEER_HEARTBEAT ? 4 : optional;
+    optional = kind == PEER_HEARTBEAT ? 5 : optional;
     optional = kind == PEER_NUMBERED || kind == PEER_JUDGED || kind == PEER_ANSWER ? 1 : optional;
     assert_missing_elements_refused(decoder, message, optional);
 }

@@ -127,6 +127,42 @@ START_TEST(events_in_flight_do_not_come_again)
 }
 END_TEST
 
+// One expires in flight, and the others while they wait or before they were read.
+START_TEST(expired_transient_events_count_as_done_without_a_notice)
+{
+    const struct attribute marker = {bytes_of_text(ATTRIBUTE_TRANSIENT), bytes_of_text("1"), true};
+    struct buffer attributes = {0};
+    ck_assert_int_eq(attributes_append_ttl(&attributes, &marker, 1, (struct event_id){0}, 1000), 0);
+    begin(0, GROUP_KEY_NONE);
+    fixture.sweeps = _i / 2;
+    produce_to(&fixture, EVENTS_SPACE, buffer_bytes(&attributes), 5);
+    buffer_deinit(&attributes);
+    if (_i % 2 == 1) {
+        taker_attach(&fixture, &taker, 11);
+        cluster_pass_ms(&fixture, 13000);
+        ck_assert_uint_eq(taker.count, 11);
+        ck_assert_uint_eq(taker.notices, 0);
+        taker_deinit(&taker);
+    }
+    cluster_pass_ms(&fixture, 13000);
+    ck_assert_uint_eq(count_lag(&fixture), 10);
+    taker_attach(&fixture, &taker, 100);
+    cluster_pass_ms(&fixture, 10);
+    ck_assert_uint_eq(taker.count, 10);
+    ck_assert_uint_eq(taker_ack(&taker, 0, 10), 10);
+    cluster_pass_ms(&fixture, 10);
+    ck_assert_uint_eq(count_lag(&fixture), 0);
+    struct group_row row = look(&fixture);
+    ck_assert_uint_ge(version_vector_get(&row.cursor, 1), base + 15);
+    version_vector_deinit(&row.cursor);
+    ck_assert_uint_eq(taker.notices, 0);
+    ck_assert_uint_eq(
+        groups_last_notice(groups_of(&fixture), bytes_of_text(GROUP_NAME))->names.length, 0);
+    taker_deinit(&taker);
+    groups_close(&fixture);
+}
+END_TEST
+
 START_TEST(a_removed_event_is_not_parked)
 {
     begin(1, GROUP_KEY_NONE);
@@ -356,6 +392,7 @@ int main(void)
     suite_add(suite, events_that_were_not_read_yet_are_passed);
     suite_add(suite, events_that_wait_do_not_go_out);
     suite_add(suite, events_in_flight_do_not_come_again);
+    suite_add_loop(suite, expired_transient_events_count_as_done_without_a_notice, 0, 4);
     suite_add(suite, a_removed_event_is_not_parked);
     suite_add(suite, the_removal_of_finished_events_causes_no_notice);
     suite_add(suite, a_removal_during_a_round_of_checks_gets_the_next_round);
