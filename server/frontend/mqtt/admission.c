@@ -131,7 +131,8 @@ static const struct session_record *find_predecessor(struct device *device)
         }
     }
     uint16_t actor = service_actor(device_service(device));
-    if (is_in_use(device, foreign) && (foreign->id.actor == actor || !is_in_use(device, own))) {
+    if (foreign && is_in_use(device, foreign) &&
+        (foreign->id.actor == actor || !is_in_use(device, own))) {
         device_close(device, CODE_NOT_AUTHORIZED,
                      "a token with other rights has a session with this client id: use another "
                      "id, or ask an administrator to delete that session");
