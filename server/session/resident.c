@@ -62,7 +62,7 @@ void service_turn_resident(struct service *service)
     struct resident *resident = service->resident;
     if (resident && !resident->has_stopped && atomic_load(&service->node->stops_residents)) {
         resident->has_stopped = true;
-        resident->stop(resident);
+        resident->wind_down(resident);
     }
     if (list_is_empty(&service->ready_resident)) {
         return;

@@ -11,9 +11,9 @@ struct service;
 struct session;
 
 struct resident {
-    void (*turn)(struct resident *resident); // some of its sessions are ready
-    void (*stop)(struct resident *resident); // the node will shut down in a moment
-    void (*free)(struct resident *resident); // closes its sessions; nothing is in the store
+    void (*turn)(struct resident *resident);      // some of its sessions are ready
+    void (*wind_down)(struct resident *resident); // the node will shut down in a moment
+    void (*free)(struct resident *resident);      // closes its sessions; nothing is in the store
     bool has_stopped;
 };
 
@@ -31,7 +31,7 @@ int session_open_resident(struct service *service, void *owner,
 // As service_take_ready, for those sessions.
 void *service_take_resident_ready(struct service *service);
 
-// Makes each loop call its resident's `stop`, while the node still takes produces. Any thread.
+// Makes each loop call its resident's `wind_down`, while the node still takes produces. Any thread.
 void node_stop_residents(struct node *node);
 
 // Gives the resident its turn if it has work, and asks for another if work is left.

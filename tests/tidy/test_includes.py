@@ -91,7 +91,7 @@ TABLE = {
     "server/session": MODEL
     + ["storage/store.h", "storage/identity.h", "server/delivery/"]
     + session("access/access", "access/audit", "access/client_list", "access/derived_access")
-    + session("access/token_log", "access/token_usage")
+    + session("access/token_log", "access/token_table", "access/token_usage")
     + session("produce/missing_causes", "produce/numbered", "produce/numbered_request")
     + session("produce/produce", "produce/produce_pace", "produce/produce_queue")
     + session("produce/inquiry", "produce/local_key", "produce/replica_wait")

@@ -168,7 +168,7 @@ static bool trusts_receipts(const struct device *device, const struct session_re
 }
 
 // The will is stored before the first record, so "offline" comes before the device's "online".
-static int succeed(struct device *device, const struct session_record *earlier)
+static int succeed_connection(struct device *device, const struct session_record *earlier)
 {
     bool was_resumable = is_resumable(device, earlier);
     device->has_session = was_resumable && !device->is_clean;
@@ -201,7 +201,8 @@ void admission_register(struct device *device)
         return;
     }
     device->is_casual = !device_is_persistent(device) && device->will_events == 0;
-    if ((earlier && succeed(device, earlier)) || records_absorb(device, device->has_session)) {
+    if ((earlier && succeed_connection(device, earlier)) ||
+        records_absorb(device, device->has_session)) {
         device_close_for_memory(device);
         return;
     }

@@ -30,7 +30,7 @@ static int open_watcher(struct broker *broker)
     return mqtt_reader_open(&broker->watcher, broker->session, &request);
 }
 
-static void show_record(struct broker *broker, const struct read_event *read)
+static void show_record(struct broker *broker, const struct mqtt_event *read)
 {
     struct session_key key;
     if (!session_key_of_name(read->event.name, &key)) {
@@ -45,10 +45,10 @@ static void show_record(struct broker *broker, const struct read_event *read)
     }
 }
 
-static void watch(struct broker *broker)
+static void watch_records(struct broker *broker)
 {
     struct mqtt_reader *watcher = &broker->watcher;
-    struct read_event read;
+    struct mqtt_event read;
     for (int i = 0; i < RECORDS_PER_TURN_MAX && mqtt_reader_peek(watcher, &read); i++) {
         show_record(broker, &read);
         // Without memory, the next watcher shows the record again.
@@ -119,7 +119,7 @@ static void serve_own(struct broker *broker)
         return;
     }
     recovery_advance(broker);
-    watch(broker);
+    watch_records(broker);
     await_members(broker);
 }
 
@@ -137,7 +137,7 @@ static void serve_orphan(struct broker *broker, struct device *device)
     }
 }
 
-static void turn(struct resident *resident)
+static void serve_ready(struct resident *resident)
 {
     struct broker *broker = container_of(resident, struct broker, resident);
     void *owner;
@@ -153,7 +153,7 @@ static void turn(struct resident *resident)
 }
 
 // The devices end while their last records and their wills can still be stored.
-static void stop(struct resident *resident)
+static void close_devices(struct resident *resident)
 {
     const struct hash_table *devices = &container_of(resident, struct broker, resident)->devices;
     for (struct hash_node *node = hash_table_walk(devices, NULL); node;
@@ -188,7 +188,8 @@ struct broker *broker_of(struct service *service, const struct mqtt_settings *se
     if (service_resident(service)) {
         broker = container_of(service_resident(service), struct broker, resident);
     } else if ((broker = calloc(1, sizeof *broker)) != NULL) {
-        broker->resident = (struct resident){.turn = turn, .stop = stop, .free = free_broker};
+        broker->resident =
+            (struct resident){.turn = serve_ready, .wind_down = close_devices, .free = free_broker};
         broker->service = service;
         broker->shared = settings && settings->shared ? settings->shared : &broker->unshared;
         broker->mark = (uint32_t)broker_draw(broker);

@@ -107,7 +107,7 @@ static void send_farewell(struct mqtt_connection *connection,
     }
 }
 
-static void finish(struct mqtt_connection *connection)
+static void finish_device(struct mqtt_connection *connection)
 {
     const struct device *device = connection->device;
     if (device->farewell != CODE_SUCCESS) {
@@ -134,7 +134,7 @@ static void end_with(struct mqtt_connection *connection, enum mqtt_code code, co
     }
 }
 
-static void advance(struct mqtt_connection *connection)
+static void advance_device(struct mqtt_connection *connection)
 {
     struct device *device = connection->device;
     if (!device) {
@@ -152,7 +152,7 @@ static void advance(struct mqtt_connection *connection)
         connection->sent_at = service_now(connection->config.service);
     }
     if (device_has_closed(device)) {
-        finish(connection);
+        finish_device(connection);
     } else if (device->state == DEVICE_CLOSING) {
         struct instant now = service_now(connection->config.service);
         connection->close_by =
@@ -165,7 +165,7 @@ static void advance(struct mqtt_connection *connection)
 static size_t mqtt_peek(struct frontend *frontend, struct iovec *out, size_t max)
 {
     struct mqtt_connection *connection = connection_of(frontend);
-    advance(connection);
+    advance_device(connection);
     return output_peek(&connection->output, out, max);
 }
 
@@ -306,7 +306,7 @@ static int take_bytes(struct mqtt_connection *connection, struct bytes bytes)
 }
 
 // Returns the length that the first packet is known to have. Ends the connection at a wrong one.
-static size_t measure(struct mqtt_connection *connection, struct bytes bytes)
+static size_t measure_packet(struct mqtt_connection *connection, struct bytes bytes)
 {
     struct mqtt_refusal refusal;
     size_t length = 0;
@@ -340,7 +340,7 @@ static int mqtt_feed(struct frontend *frontend, struct bytes bytes, struct insta
     bool has_advanced = false;
     bool is_busy = false;
     while (rest.length > 0 && !is_ending(connection) && !is_busy) {
-        length = measure(connection, rest);
+        length = measure_packet(connection, rest);
         if (length > rest.length || is_ending(connection)) {
             break;
         }
@@ -351,7 +351,7 @@ static int mqtt_feed(struct frontend *frontend, struct bytes bytes, struct insta
             is_busy = has_advanced;
             has_advanced = true;
             if (!is_busy) {
-                advance(connection);
+                advance_device(connection);
             }
         }
     }
@@ -386,7 +386,7 @@ static void mqtt_input_ended(struct frontend *frontend)
     }
     device_close(device, CODE_SUCCESS, NULL);
     if (connection->output.bytes > 0) {
-        finish(connection);
+        finish_device(connection);
     }
 }
 
@@ -449,9 +449,9 @@ static int mqtt_tick(struct frontend *frontend, struct instant now)
         end_with(connection, CODE_KEEP_ALIVE_TIMEOUT,
                  "the client was silent for longer than its keep-alive allows");
     }
-    advance(connection);
+    advance_device(connection);
     if (connection->device && instant_reached(connection->close_by, now)) {
-        finish(connection);
+        finish_device(connection);
     }
     return connection->is_over ? ERR_CLOSED : 0;
 }

@@ -197,7 +197,8 @@ void delivery_take_puback(struct device *device, uint16_t packet_id)
 
 // After a partition, old messages arrive as new ones. A persistent session still gets those of QoS
 // 1, and no message counts as old while its writer's clock is unknown.
-static bool is_stale(const struct device *device, const struct sending *sending, uint64_t now_ms)
+static bool is_stale(const struct device *device, const struct mqtt_sending *sending,
+                     uint64_t now_ms)
 {
     bool is_transient = !sending->is_queued;
     uint64_t stored_ms;
@@ -210,10 +211,10 @@ static bool is_stale(const struct device *device, const struct sending *sending,
 }
 
 // Returns false if the event must wait.
-static bool send_live(struct device *device, const struct read_event *read, uint64_t now_ms)
+static bool send_live(struct device *device, const struct mqtt_event *read, uint64_t now_ms)
 {
     const struct filter_set *set = &device->filters;
-    struct sending sending;
+    struct mqtt_sending sending;
     if (!sending_begin(&sending, device, &device->delivery.tail, read)) {
         return true;
     }
@@ -253,7 +254,7 @@ static void send_events(struct device *device, struct mqtt_reader *reader, int64
 {
     bool is_tail = reader == &device->delivery.tail;
     uint64_t now_ms = service_wall_ms(device_service(device));
-    struct read_event read;
+    struct mqtt_event read;
     while (*work > 0 && has_room(device) && !(is_tail && retained_holds_tail(device)) &&
            mqtt_reader_peek(reader, &read)) {
         *work -= EVENT_WORK + device->filters.wildcards_count;

@@ -66,7 +66,7 @@ void ending_begin(struct device *device)
     begin_write(device, device->ended_ms);
 }
 
-static int adopt(struct device *device, const struct session_record *own, uint64_t now_ms)
+static int adopt_record(struct device *device, const struct session_record *own, uint64_t now_ms)
 {
     device->records.connection = own->connection;
     device->connected_ms = own->connected_ms;
@@ -90,7 +90,7 @@ void ending_recover(struct device *device)
     }
     if (!newest || event_id_compare(newest->id, device->recovered) != 0) {
         device->state = DEVICE_DONE;
-    } else if (adopt(device, newest, now_ms)) {
+    } else if (adopt_record(device, newest, now_ms)) {
         give_up(device);
     } else {
         begin_write(device, now_ms);

@@ -49,7 +49,7 @@ struct filter_set {
     uint64_t seed;
     struct version_vector cursor; // the deliveries in the window count as done here
     struct version_vector seen;   // the dots of all changes that it knows
-    struct window window;
+    struct mqtt_window window;
 };
 
 static inline struct bytes mqtt_filter_text(const struct mqtt_filter *filter)

@@ -15,7 +15,7 @@ int mqtt_reader_open(struct mqtt_reader *reader, struct session *session, struct
     return outcome;
 }
 
-static void control(struct session *session, const struct request *request)
+static void control_flow(struct session *session, const struct request *request)
 {
     int outcome = session_submit(session, request, service_now(session_service(session)));
     assert(outcome == 0); // flow control is never refused
@@ -24,7 +24,7 @@ static void control(struct session *session, const struct request *request)
 void mqtt_reader_stop(const struct mqtt_reader *reader, struct session *session)
 {
     if (mqtt_reader_is_open(reader) && !reader->has_ended) {
-        control(session, &(struct request){.kind = REQUEST_STOP, .id = reader->id});
+        control_flow(session, &(struct request){.kind = REQUEST_STOP, .id = reader->id});
     }
 }
 
@@ -56,7 +56,7 @@ void mqtt_reader_take(struct mqtt_reader *reader, struct session_item *item)
     begin_slice(reader);
 }
 
-bool mqtt_reader_peek(const struct mqtt_reader *reader, struct read_event *event_out)
+bool mqtt_reader_peek(const struct mqtt_reader *reader, struct mqtt_event *event_out)
 {
     if (!reader->block) {
         return false;
@@ -69,7 +69,7 @@ bool mqtt_reader_peek(const struct mqtt_reader *reader, struct read_event *event
 }
 
 void mqtt_reader_pass(struct mqtt_reader *reader, struct session *session,
-                      const struct read_event *event)
+                      const struct mqtt_event *event)
 {
     struct slice *slice = &reader->slice;
     size_t length = event->event.encoded.length;
@@ -85,7 +85,7 @@ void mqtt_reader_pass(struct mqtt_reader *reader, struct session *session,
     }
     block_unref(reader->block);
     reader->block = NULL;
-    control(session, &(struct request){.kind = REQUEST_CREDIT,
-                                       .id = reader->id,
-                                       .credit.bytes = reader->credit_bytes});
+    control_flow(session, &(struct request){.kind = REQUEST_CREDIT,
+                                            .id = reader->id,
+                                            .credit.bytes = reader->credit_bytes});
 }

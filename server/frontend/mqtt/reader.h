@@ -16,7 +16,7 @@ struct mqtt_reader {
     bool has_ended;      // the subscription has; a block may still be unread
 };
 
-struct read_event {
+struct mqtt_event {
     struct event event; // valid until the reader passes it
     struct event_id id;
     uint64_t timestamp_ms;
@@ -46,6 +46,6 @@ static inline bool mqtt_reader_is_done(const struct mqtt_reader *reader)
 void mqtt_reader_take(struct mqtt_reader *reader, struct session_item *item);
 
 // Returns false if there is no event now.
-bool mqtt_reader_peek(const struct mqtt_reader *reader, struct read_event *event_out);
+bool mqtt_reader_peek(const struct mqtt_reader *reader, struct mqtt_event *event_out);
 void mqtt_reader_pass(struct mqtt_reader *reader, struct session *session,
-                      const struct read_event *event);
+                      const struct mqtt_event *event);

@@ -49,7 +49,7 @@ const struct session_record *records_next_held(const struct device *device,
 }
 
 // Takes the record, which replaces an earlier one of its node. The list has the newest first.
-static void hold(struct records *records, struct held_record *held)
+static void hold_record(struct records *records, struct held_record *held)
 {
     LIST_FOR_EACH(&records->held, link)
     {
@@ -71,7 +71,7 @@ static void hold(struct records *records, struct held_record *held)
     list_insert_before(position, &held->link);
 }
 
-void records_take(struct device *device, const struct read_event *read)
+void records_take(struct device *device, const struct mqtt_event *read)
 {
     struct records *records = &device->records;
     struct session_record record;
@@ -93,7 +93,7 @@ void records_take(struct device *device, const struct read_event *read)
     int err = session_record_decode(&copy, read->id, read->timestamp_ms, &held->record);
     assert(err == 0);
     list_init(&held->link);
-    hold(records, held);
+    hold_record(records, held);
 }
 
 // --- Loading -----------------------------------------------------------------------------------
@@ -140,7 +140,7 @@ bool records_take_item(struct device *device, struct session_item *item)
     }
     mqtt_reader_take(&records->reader, item);
     records->is_read_outdated |= head->kind == DELIVERY_MARK && head->mark.kind == MARK_GONE;
-    struct read_event read;
+    struct mqtt_event read;
     while (mqtt_reader_peek(&records->reader, &read)) {
         records_take(device, &read);
         mqtt_reader_pass(&records->reader, device->session, &read);
@@ -167,7 +167,7 @@ static void note_lineage(struct device *device, const struct session_record *rec
 }
 
 // Outcomes as filter_set_merge.
-static int merge(struct device *device, const struct session_record *record)
+static int merge_record(struct device *device, const struct session_record *record)
 {
     const struct service *service = device_service(device);
     if (record->expiry_s == 0 || !login_may_take_over(&device->login, &record->login) ||
@@ -184,7 +184,7 @@ static int merge_held(struct device *device, bool is_own)
     const uint16_t actor = service_actor(device_service(device));
     for (const struct session_record *record = records_next_held(device, NULL); record;
          record = records_next_held(device, record)) {
-        if ((record->id.actor == actor) == is_own && merge(device, record) < 0) {
+        if ((record->id.actor == actor) == is_own && merge_record(device, record) < 0) {
             return ERR_MEMORY;
         }
     }
@@ -226,7 +226,7 @@ int records_absorb(struct device *device, bool resumes)
 // fit another message, so the new ids begin far away.
 int records_inherit_window(struct device *device, const struct session_record *record)
 {
-    struct window *window = &device->filters.window;
+    struct mqtt_window *window = &device->filters.window;
     if (record->state != RECORD_CONNECTED) {
         return window_inherit(window, record);
     }
@@ -239,7 +239,7 @@ static void merge_late(struct device *device, const struct session_record *recor
 {
     __attribute__((cleanup(version_vector_deinit))) struct version_vector before = {0};
     int outcome = version_vector_copy(&before, &device->filters.cursor);
-    outcome = outcome ? outcome : merge(device, record);
+    outcome = outcome ? outcome : merge_record(device, record);
     if (outcome < 0) {
         device->is_superseded = true; // its filters must not reach a record
         device_close_for_memory(device);
@@ -274,7 +274,7 @@ static bool has_late_will(const struct device *device, const struct session_reco
             !version_vector_covers(&device->delivery.offline, record->id));
 }
 
-static void follow(struct device *device, const struct session_record *record)
+static void follow_earlier(struct device *device, const struct session_record *record)
 {
     struct records *records = &device->records;
     bool is_own_node = record->id.actor == records->connection.actor;
@@ -321,7 +321,7 @@ void records_judge(struct device *device)
          record = records_next_held(device, record)) {
         bool is_before = is_earlier(device, record);
         if (is_before && device->state == DEVICE_CONNECTED) {
-            follow(device, record);
+            follow_earlier(device, record);
         } else if (!is_before && login_may_take_over(&record->login, &device->login)) {
             yield_to(device, record);
         }

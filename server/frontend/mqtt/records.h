@@ -19,7 +19,7 @@ bool records_load(struct device *device);
 bool records_take_item(struct device *device, struct session_item *item);
 
 // Takes a record of the session from the load or from the watcher.
-void records_take(struct device *device, const struct read_event *read);
+void records_take(struct device *device, const struct mqtt_event *read);
 
 // Returns the held record after this one, the newest for NULL, and NULL after the oldest.
 const struct session_record *records_next_held(const struct device *device,

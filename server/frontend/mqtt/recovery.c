@@ -54,7 +54,7 @@ static bool is_wanted(struct broker *broker, const struct session_record *record
 }
 
 // ERR_MEMORY.
-static int recover_record(struct broker *broker, const struct read_event *read)
+static int recover_record(struct broker *broker, const struct mqtt_event *read)
 {
     struct session_record record;
     struct session_key key;
@@ -135,7 +135,7 @@ static void continue_search(struct broker *broker)
         broker_postpone(broker, &broker->recovery.at, PAUSE_MS);
         return;
     }
-    struct read_event read;
+    struct mqtt_event read;
     for (int i = 0; i < RECORDS_PER_TURN_MAX && broker->recovery.devices_count < DEVICES_MAX &&
                     mqtt_reader_peek(reader, &read) && recover_record(broker, &read) == 0;
          i++) {

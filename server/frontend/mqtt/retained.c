@@ -89,7 +89,7 @@ static struct doubt *add_doubt(struct device *device, struct bytes topic)
     return doubt;
 }
 
-void retained_note_message(struct device *device, const struct sending *sending, bool is_sent)
+void retained_note_message(struct device *device, const struct mqtt_sending *sending, bool is_sent)
 {
     struct delivery *delivery = &device->delivery;
     const struct event_id id = sending->read.id;
@@ -206,8 +206,8 @@ static bool has_passed(const struct filter_set *set, const struct mqtt_filter *f
     return version_vector_covers(&set->cursor, id) || version_vector_covers(&filter->start, id);
 }
 
-static bool send_current(struct device *device, struct sending *sending, struct event_id original,
-                         uint64_t now_ms)
+static bool send_current(struct device *device, struct mqtt_sending *sending,
+                         struct event_id original, uint64_t now_ms)
 {
     const struct filter_set *set = &device->filters;
     struct bytes topic = sending->message.topic;
@@ -224,11 +224,11 @@ static bool send_current(struct device *device, struct sending *sending, struct 
     return !sending->has_filter || sending_finish(sending, device, SEND_CURRENT, now_ms);
 }
 
-bool retained_send(struct device *device, const struct read_event *read, uint64_t now_ms)
+bool retained_send(struct device *device, const struct mqtt_event *read, uint64_t now_ms)
 {
     struct delivery *delivery = &device->delivery;
     const struct filter_set *set = &device->filters;
-    struct sending sending;
+    struct mqtt_sending sending;
     if (!sending_begin(&sending, device, &delivery->retained, read)) {
         return true;
     }

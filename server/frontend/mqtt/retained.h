@@ -13,10 +13,10 @@ bool retained_holds_tail(const struct device *device);
 void retained_open(struct device *device);
 
 // Notes a message with the retain flag from the tail, which was sent or was skipped for its age.
-void retained_note_message(struct device *device, const struct sending *sending, bool is_sent);
+void retained_note_message(struct device *device, const struct mqtt_sending *sending, bool is_sent);
 
 // Takes an event of the read. Returns false if it must wait.
-bool retained_send(struct device *device, const struct read_event *read, uint64_t now_ms);
+bool retained_send(struct device *device, const struct mqtt_event *read, uint64_t now_ms);
 
 // Ends a read that is done, and notes when the client has all values.
 void retained_settle(struct device *device);

@@ -7,15 +7,15 @@
 
 enum { PAYLOAD_COPIED_MAX = 4096 };
 
-bool sending_begin(struct sending *sending, struct device *device, const struct mqtt_reader *reader,
-                   const struct read_event *read)
+bool sending_begin(struct mqtt_sending *sending, struct device *device,
+                   const struct mqtt_reader *reader, const struct mqtt_event *read)
 {
-    *sending = (struct sending){.reader = reader, .read = *read, .since_ms = UINT64_MAX};
+    *sending = (struct mqtt_sending){.reader = reader, .read = *read, .since_ms = UINT64_MAX};
     buffer_clear(&device->broker->subscription_ids);
     return message_of_event(&read->event, &sending->message);
 }
 
-void sending_add_filter(struct sending *sending, struct device *device,
+void sending_add_filter(struct mqtt_sending *sending, struct device *device,
                         const struct mqtt_filter *filter)
 {
     if ((filter->options & FILTER_NO_LOCAL) &&
@@ -38,7 +38,7 @@ void sending_count_skipped(struct device *device)
 }
 
 // Returns false if the message has expired.
-static bool find_time_left(const struct sending *sending, const struct device *device,
+static bool find_time_left(const struct mqtt_sending *sending, const struct device *device,
                            uint64_t now_ms, uint32_t *left_s_out)
 {
     uint64_t stored_ms;
@@ -51,7 +51,7 @@ static bool find_time_left(const struct sending *sending, const struct device *d
 }
 
 // A large payload is sent from its block, which other clients share.
-static int append_payload(const struct sending *sending, struct device *device)
+static int append_payload(const struct mqtt_sending *sending, struct device *device)
 {
     struct bytes payload = sending->read.event.data;
     struct block *block = sending->reader->block;
@@ -66,11 +66,11 @@ static int append_payload(const struct sending *sending, struct device *device)
                             payload.length);
 }
 
-bool sending_finish(struct sending *sending, struct device *device, enum sending_kind kind,
+bool sending_finish(struct mqtt_sending *sending, struct device *device, enum sending_kind kind,
                     uint64_t now_ms)
 {
     struct broker *broker = device->broker;
-    struct window *window = &device->filters.window;
+    struct mqtt_window *window = &device->filters.window;
     bool keeps_flag = sending->message.is_retained && (sending->options & FILTER_KEEPS_RETAIN_FLAG);
     struct message_delivery delivery = {
         .qos = sending_qos(sending),

@@ -5,9 +5,9 @@
 #include "server/frontend/mqtt/message.h"
 
 // An event, and the filters that take it.
-struct sending {
+struct mqtt_sending {
     const struct mqtt_reader *reader;
-    struct read_event read;
+    struct mqtt_event read;
     struct event_message message;
     bool has_filter;
     bool is_queued;    // it is of QoS 1, and one of those filters is or was
@@ -16,14 +16,14 @@ struct sending {
 };
 
 // Returns false if the event is not a message.
-bool sending_begin(struct sending *sending, struct device *device, const struct mqtt_reader *reader,
-                   const struct read_event *read);
+bool sending_begin(struct mqtt_sending *sending, struct device *device,
+                   const struct mqtt_reader *reader, const struct mqtt_event *read);
 
 // Adds a filter that matches, unless it leaves out the client's own messages.
-void sending_add_filter(struct sending *sending, struct device *device,
+void sending_add_filter(struct mqtt_sending *sending, struct device *device,
                         const struct mqtt_filter *filter);
 
-static inline uint8_t sending_qos(const struct sending *sending)
+static inline uint8_t sending_qos(const struct mqtt_sending *sending)
 {
     return sending->message.qos > 0 && (sending->options & FILTER_QOS_1) ? 1 : 0;
 }
@@ -36,7 +36,7 @@ enum sending_kind {
 
 // Appends the PUBLISH to the broker's packets, unless it has expired or is too large. Returns false
 // if it must wait for an acknowledgement.
-bool sending_finish(struct sending *sending, struct device *device, enum sending_kind kind,
+bool sending_finish(struct mqtt_sending *sending, struct device *device, enum sending_kind kind,
                     uint64_t now_ms);
 
 void sending_count_skipped(struct device *device);

@@ -9,7 +9,7 @@
 enum { ALLOWANCE_BYTES = 4096 }; // of filters, which a client has whatever the others use
 
 // One packet's changes.
-struct change {
+struct filter_change {
     struct device *device;
     struct version_vector end;
     struct event_id dot;
@@ -21,7 +21,7 @@ struct change {
     struct mqtt_refusal refusal; // the last
 };
 
-static void change_deinit(struct change *change)
+static void change_deinit(struct filter_change *change)
 {
     version_vector_deinit(&change->end);
     buffer_deinit(&change->codes);
@@ -56,7 +56,7 @@ void subscribing_check_rights(struct device *device)
 }
 
 // A session that has moved from a node that is ahead can be beyond the end of this node's log.
-static int reach_end(struct change *change)
+static int reach_end(struct filter_change *change)
 {
     struct device *device = change->device;
     __attribute__((cleanup(version_vector_deinit))) struct version_vector before = {0};
@@ -71,7 +71,8 @@ static int reach_end(struct change *change)
 }
 
 // ERR_MEMORY, or ERR_INVALID with a refusal.
-static int add_filter(struct change *change, struct bytes text, struct mqtt_filter **filter_out)
+static int add_filter(struct filter_change *change, struct bytes text,
+                      struct mqtt_filter **filter_out)
 {
     struct device *device = change->device;
     if (!filter_set_has_room(&device->filters, text)) {
@@ -98,7 +99,7 @@ static int add_filter(struct change *change, struct bytes text, struct mqtt_filt
 }
 
 // A filter that the session already has keeps its position. Returns the code, or ERR_MEMORY.
-static int subscribe(struct change *change, const struct packet_filter *wanted)
+static int subscribe_filter(struct filter_change *change, const struct packet_filter *wanted)
 {
     struct device *device = change->device;
     struct mqtt_filter *filter = filter_set_find(&device->filters, wanted->text);
@@ -125,7 +126,7 @@ static int subscribe(struct change *change, const struct packet_filter *wanted)
     return wanted->qos > 0 ? CODE_GRANTED_QOS_1 : CODE_SUCCESS;
 }
 
-static int unsubscribe(struct change *change, struct bytes text)
+static int unsubscribe_filter(struct filter_change *change, struct bytes text)
 {
     struct mqtt_filter *filter = filter_set_find(&change->device->filters, text);
     if (!filter) {
@@ -136,7 +137,7 @@ static int unsubscribe(struct change *change, struct bytes text)
     return CODE_SUCCESS;
 }
 
-static int apply(struct change *change, const struct packet *packet)
+static int apply_packet(struct filter_change *change, const struct packet *packet)
 {
     struct device *device = change->device;
     if (broker_copy_end(device->broker, &change->end) ||
@@ -147,8 +148,8 @@ static int apply(struct change *change, const struct packet *packet)
     struct bytes rest = packet->filters.filters;
     for (uint32_t i = 0; i < packet->filters.count; i++) {
         const struct packet_filter filter = packet_next_filter(packet->type, &rest);
-        int code = packet->type == PACKET_SUBSCRIBE ? subscribe(change, &filter)
-                                                    : unsubscribe(change, filter.text);
+        int code = packet->type == PACKET_SUBSCRIBE ? subscribe_filter(change, &filter)
+                                                    : unsubscribe_filter(change, filter.text);
         if (code < 0 || buffer_append(&change->codes, bytes_of(&(uint8_t){(uint8_t)code}, 1))) {
             return ERR_MEMORY;
         }
@@ -157,7 +158,7 @@ static int apply(struct change *change, const struct packet *packet)
 }
 
 // A persistent session's answer waits for its record, but a full node lets it repeat its filters.
-static void answer(const struct change *change, const struct packet *packet)
+static void answer_packet(const struct filter_change *change, const struct packet *packet)
 {
     struct device *device = change->device;
     bool is_persistent = device_is_persistent(device);
@@ -183,20 +184,20 @@ int subscribing_take(struct device *device, const struct packet *packet)
     if (publishing_has_messages(&device->publishing) || publishing_is_full(&device->publishing)) {
         return DEVICE_BUSY;
     }
-    __attribute__((cleanup(change_deinit))) struct change change = {
+    __attribute__((cleanup(change_deinit))) struct filter_change change = {
         .device = device,
         .now_ms = service_wall_ms(device_service(device)),
         .subscription_id = packet->filters.subscription_id,
     };
     device->has_subscribed = true;
-    int err = apply(&change, packet);
+    int err = apply_packet(&change, packet);
     if (change.changes_tail) {
         delivery_change_filters(device, &change.end);
     }
     if (err) {
         device_close_for_memory(device);
     } else {
-        answer(&change, packet);
+        answer_packet(&change, packet);
     }
     return 0;
 }

@@ -46,7 +46,7 @@ static bool needs(const struct filter_set *set, const char *text, struct event_i
 }
 
 // Returns the packet id, or 0.
-static uint16_t deliver_in(struct window *window, uint64_t counter, uint16_t receive_max)
+static uint16_t deliver_in(struct mqtt_window *window, uint64_t counter, uint16_t receive_max)
 {
     const struct event_id id = {counter, 1};
     bool is_repeat;
@@ -143,7 +143,7 @@ END_TEST
 
 START_TEST(packet_ids_wrap_around_without_zero_and_count_once)
 {
-    struct window window = {.first_packet_id = UINT16_MAX - 2};
+    struct mqtt_window window = {.first_packet_id = UINT16_MAX - 2};
     static const uint16_t IDS[] = {UINT16_MAX - 1, UINT16_MAX, 1, 2};
     for (size_t i = 0; i < sizeof IDS / sizeof *IDS; i++) {
         ck_assert_uint_eq(deliver_in(&window, i + 1, 4), IDS[i]);
