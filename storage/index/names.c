@@ -286,8 +286,9 @@ static int page_rows(const struct page *page, struct buffer *rows_out)
 static int page_read(struct page *page, struct disk *disk, const struct index_view *view,
                      struct name_walk *walk, uint32_t rows_max, struct buffer *next_name_out)
 {
-    page->entries = calloc(rows_max, sizeof *page->entries);
-    page->by_number = calloc(rows_max, sizeof(struct page_entry *));
+    // Most pages have few rows, and clearing the room for all would cost more than reading them.
+    page->entries = malloc(rows_max * sizeof *page->entries);
+    page->by_number = malloc(rows_max * sizeof(struct page_entry *));
     if (!page->entries || !page->by_number) {
         return ERR_MEMORY;
     }
