@@ -46,6 +46,8 @@ static struct session_record sample_record(const char *filter_start)
         .filters = buffer_bytes(&filters),
         .filters_count = 1,
         .receipts = bytes_of_text("0123456789"),
+        .first_packet_id = 12,
+        .deliveries = bytes_of_text("9876543210"),
     };
 }
 
@@ -93,11 +95,11 @@ START_TEST(a_record_has_the_documented_layout_and_keeps_its_fields)
         "fffffffffffffffe 00000000000001f4 00000000000003e8 0000000000002328"
         "0000000a 0000000b 00000001 00000001"
         "0100000000000000000000000000000000000000000000000000000000000002"
-        "0300000000000000000000000000000000000000000000000000000000000004"
+        "0300000000000000000000000000000000000000000000000000000000000004 000c"
         "00000003 616263 00000001 74 00000004 68657265 00000007 92a22f77c40178"
         "00000003 810102 00000003 810807"
         "0000001d 05 00000006 00000000000000070008 00000003 612f23 00000003 810109"
-        "0000000a 30313233343536373839";
+        "0000000a 30313233343536373839 0000000a 39383736353433323130";
     assert_bytes_are(event.data, LAYOUT);
     struct bytes rest = decoded.filters;
     struct record_filter filter = record_filter_next(&rest);
