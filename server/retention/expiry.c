@@ -173,6 +173,8 @@ enum duty_outcome expiry_step(struct retention *retention, struct event_writer *
     if (read->result != 0) {
         return finish_pass(retention, read->result);
     }
+    retention->transient.is_evicting |=
+        pass->expired.early_bytes > 0 && pass->expired.transient_count > 0;
     if (!read->done && !expired_is_full(&pass->expired)) {
         return read_on(retention);
     }

@@ -4,9 +4,12 @@
 // last moment for which the keeper has written all removals and the sweep has passed them, plus the
 // swept bytes that wait for compaction. It may be as large as the rest of the log, plus a part of
 // the reserve. From half of that limit on, the pace falls as the backlog grows, until the two are
-// in balance.
+// in balance. While transient events are evicted, the disk has no room for such a backlog, so the
+// limit goes by the free space.
 //
 // Work that is stuck is not backlog, because slower producers would not help it.
+
+#include <sys/param.h>
 
 #include "server/retention/retention_state.h"
 
@@ -88,6 +91,13 @@ static uint64_t garbage_of_producers(struct pacer *pacer, const struct sweep_pro
     return progress->garbage_bytes < most ? progress->garbage_bytes : most;
 }
 
+// Returns the backlog at which only two reserves would be free.
+static uint64_t find_room(struct store *store, const struct sweep_progress *progress,
+                          uint64_t backlog)
+{
+    return backlog + subtract_or_0(store_free_bytes(store), 2 * progress->reserve_bytes);
+}
+
 static void measure_backlog(struct retention *retention)
 {
     struct pacer *pacer = &retention->pacer;
@@ -107,7 +117,11 @@ static void measure_backlog(struct retention *retention)
     if (backlog > limit / 2) {
         uint64_t tables = store_table_bytes(node->store);
         uint64_t known = progress.stored_bytes + progress.garbage_bytes;
-        limit += subtract_or_0(tables < known ? tables : known, backlog);
+        uint64_t rest = subtract_or_0(tables < known ? tables : known, backlog);
+        uint64_t most = retention->transient.is_evicting
+                            ? find_room(node->store, &progress, backlog)
+                            : UINT64_MAX;
+        limit = MAX(limit, MIN(limit + rest, most));
     }
     pacer->own_pace = pace_for(backlog, limit);
     pacer->is_pressed = pacer->own_pace != 0;

@@ -127,6 +127,7 @@ struct transient_watch {
     uint32_t policies_count;
     struct instant next_look;
     bool is_low;             // this node's free space
+    bool is_evicting;        // a pass has evicted some since the space became low
     uint64_t evicted_at;     // pacer_written_bytes when transient events last went early
     uint64_t bytes_to_evict; // by the next pass of the expiry, which sets it to 0
 };

@@ -44,6 +44,7 @@ static void look_at_space(struct transient_watch *watch, struct store *store)
     uint64_t reserve = progress.reserve_bytes;
     uint64_t reserves = reserve > 0 ? store_free_bytes(store) / reserve : UINT64_MAX;
     watch->is_low = reserves < (watch->is_low ? AMPLE_RESERVES : LOW_RESERVES);
+    watch->is_evicting &= watch->is_low;
     // A full node stores only its own removals, so it goes on until an eviction finds nothing.
     uint64_t new_bytes = progress.written_bytes - watch->evicted_at;
     if (reserves >= EVICTING_RESERVES) {

@@ -295,6 +295,7 @@ integration_tests = {
     'removal_unseen': 120,
     'retention': 300,
     'stale_index': 180,
+    'transient': 120,
     'ttl': 120,
   },
   'subscriptions': {
