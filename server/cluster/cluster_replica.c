@@ -78,6 +78,15 @@ static void do_report(struct cluster *cluster, const struct replica_action *acti
     service_log(cluster->service, level, "%s", action->report.text.text);
 }
 
+// A busy node makes and records a promise every second. Without links and readers in stable order,
+// nobody waits for either, so they need no commits of their own.
+static bool may_be_patient(const struct cluster *cluster)
+{
+    struct replica_link links[LINKS_MAX];
+    return replica_links(cluster->replica, links) == 0 &&
+           atomic_load(&cluster->node->view.stable_readers) == 0;
+}
+
 static void promise_submit(struct cluster *cluster)
 {
     if (cluster->is_promising) {
@@ -85,7 +94,8 @@ static void promise_submit(struct cluster *cluster)
         return;
     }
     cluster->is_promising = true;
-    cluster->promise = (struct append){.kind = APPEND_PROMISE};
+    cluster->promise =
+        (struct append){.kind = APPEND_PROMISE, .is_patient = may_be_patient(cluster)};
     service_append(cluster->service, &cluster->promise, APPEND_OF_PROMISE);
 }
 
@@ -201,6 +211,7 @@ static void records_submit(struct cluster *cluster)
         .kind = APPEND_RECORDS,
         .records = cluster->records,
         .records_count = count,
+        .is_patient = may_be_patient(cluster),
     };
 }
 

@@ -5,7 +5,7 @@
 // The list keeps a chunk until it is swept. While the sweep is far behind, a pass therefore resumes
 // where the previous one ended, and only an occasional pass reads the whole list.
 //
-// A trickle of transient events is removed only every ten seconds, which spares the disk.
+// A trickle of transient events is removed only every four seconds, which spares the disk.
 
 #include <stdlib.h>
 
@@ -20,8 +20,8 @@ enum {
     SUMMARY_BYTES = 512 * KIB,
     WHOLE_PASS_INTERVAL_MS = 10000,
     UNSWEPT_CHUNKS_MIN = IS_CHECKED ? 1 : 256, // met by a whole pass, before passes resume
-    TRANSIENT_INTERVAL_MS = 10000,
-    TRICKLE_EVENTS_MAX = 1000, // more would be costly to read again in each pass
+    TRANSIENT_INTERVAL_MS = 4000, // after five seconds of rest, the sweep would compact each time
+    TRICKLE_EVENTS_MAX = 1000,    // more would be costly to read again in each pass
 };
 
 struct expiry_pass {

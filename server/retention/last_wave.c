@@ -17,6 +17,9 @@ enum {
     REMOVALS_PER_SECOND = 16384, // on average, unless producers are slowed
     REST_MS_PRESSED = 250,       // only so long that another member's wave has ended
     REST_MS_MAX = 10000,
+    // Each wave costs the sweep a sync. After five seconds of rest it would also compact.
+    TRICKLE_REST_MS = 4000,
+    TRICKLE_BYTES_MAX = 256 * KIB,
 };
 
 static void lengthen_rest(struct last_limit *last, struct instant now)
@@ -63,6 +66,9 @@ static uint32_t find_wave_size(const struct enforcement *enforcement, uint64_t w
         due = instant_add(due, duration_ms(REST_MS_MAX));
     } else if (retention->pacer.is_pressed) {
         due = instant_earlier(due, instant_add(last->heard_at, duration_ms(REST_MS_PRESSED)));
+    } else if (enforcement->is_built_in && last->rest_until.ns != 0 &&
+               retention->keeper.round_bytes - enforcement->judged_bytes < TRICKLE_BYTES_MAX) {
+        due = instant_add(due, duration_ms(TRICKLE_REST_MS));
     }
     if (!instant_reached(due, retention->service->now)) {
         return 0;

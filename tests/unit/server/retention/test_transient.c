@@ -8,7 +8,7 @@
 #include "tests/unit/server/retention/keeper_fixture.h"
 
 enum {
-    LATE_MS = 12000,   // the pause between removals of a trickle, and one pass
+    LATE_MS = 6000,    // the pause between removals of a trickle, and one pass
     RESERVE = 1 << 20, // as in the fixture
     DATA_BYTES = 1000,
 };
@@ -211,12 +211,51 @@ START_TEST(a_trickle_gets_few_removals_and_they_do_not_pile_up)
     }
     cluster_pass_ms(&cluster, LATE_MS);
     ck_assert_uint_eq(count_of(0, "**"), 0);
-    ck_assert_uint_le(removals_of(0), 7);
+    ck_assert_uint_le(removals_of(0), 16);
     ck_assert_uint_eq(count_of(0, "/$weir/removals"), removals_of(0));
     skip_ms(HOUR_MS);
     produce(0, "/a/1", 1, 1000, true);
     cluster_pass_ms(&cluster, 1000 + LATE_MS);
     ck_assert_uint_eq(count_of(0, "/$weir/removals"), 1);
+    keeper_cluster_close();
+}
+END_TEST
+
+// Each second also brings a promise and its record.
+START_TEST(a_lone_node_commits_a_trickle_and_its_removals_five_times_a_second)
+{
+    struct cluster_node *node = &cluster.nodes[0];
+    struct buffer attributes = {0};
+    struct buffer event = {0};
+    struct session *session;
+    struct session_item item;
+    struct store_status before;
+    struct store_status after;
+    keeper_cluster_open(1);
+    ck_assert_int_eq(attributes_append_ttl(&attributes, NULL, 0, (struct event_id){0}, 1000), 0);
+    ck_assert_int_eq(
+        event_append(&event, bytes_of_text("/a/1"), bytes_of_text("x"), buffer_bytes(&attributes)),
+        0);
+    ck_assert_int_eq(session_open(node->service, node, &session), 0);
+    for (unsigned i = 0; i < 20 * 20; i++) {
+        const struct request request = {
+            .kind = REQUEST_PRODUCE,
+            .id = i + 1,
+            .produce = {.events = buffer_bytes(&event), .events_count = 1, .is_patient = true}};
+        store_status(node->store, i == 10 * 20 ? &before : &after);
+        ck_assert_int_eq(session_submit(session, &request, cluster.now), 0);
+        node->is_woken = true;
+        cluster_pass_ms(&cluster, 50);
+        while (session_take(session, &item)) {
+            ck_assert_int_eq(item.head.kind, REPLY_PRODUCED);
+        }
+    }
+    ck_assert_uint_le(after.commits - before.commits, 10 * 5);
+    ck_assert_uint_gt(removals_of(0), 10);
+    session_close(session);
+    cluster_pass_ms(&cluster, 1000);
+    buffer_deinit(&attributes);
+    buffer_deinit(&event);
     keeper_cluster_close();
 }
 END_TEST
@@ -337,6 +376,7 @@ int main(void)
     suite_add(suite, an_explicit_time_to_live_or_an_erasure_beside_them_is_told);
     suite_add(suite, a_member_that_gets_only_holes_tells_no_reader);
     suite_add(suite, a_trickle_gets_few_removals_and_they_do_not_pile_up);
+    suite_add(suite, a_lone_node_commits_a_trickle_and_its_removals_five_times_a_second);
     suite_add(suite, below_format_5_they_are_ordinary_events);
     suite_add(suite, new_data_on_a_tight_disk_evicts_the_oldest_and_nothing_else);
     suite_add(suite, a_member_s_clock_is_followed_and_outlasts_its_link);
