@@ -29,7 +29,9 @@ enum {
     LOADED_CHUNKS_MAX = 16, // the ids of several actors alternate
     SEARCHES_PER_STEP_MAX = IS_CHECKED ? 4 : 1024,
     CHUNKS_PER_SEARCH_MAX = IS_CHECKED ? 8 : 1024, // a search cannot continue in the next step
-    SEARCHES_FREE = 64,                            // so many are allowed however small the log is
+    FIRST_PAGE_ROWS = 256, // a page clears memory for all its rows, and most patterns match few
+    NEAR_COUNTERS = 8,
+    SEARCHES_FREE = 64,      // so many are allowed however small the log is
     EVENTS_PER_SEARCH = 128, // a scan of so many costs as much as the search for one name
 };
 
@@ -51,6 +53,7 @@ struct latest_step {
     uint64_t chunk_bytes;
     uint64_t work; // see chunk_work
     struct disk_iterator *strands;
+    struct disk_iterator *chunks_near; // NULL until two ids are near each other
     struct kept_chunk loaded[LOADED_CHUNKS_MAX];
     struct buffer scratch;
     struct buffer slices;
@@ -60,6 +63,7 @@ struct latest_step {
 static void step_deinit(struct latest_step *step)
 {
     disk_iterator_close(step->strands);
+    disk_iterator_close(step->chunks_near);
     for (size_t i = 0; i < LOADED_CHUNKS_MAX; i++) {
         buffer_deinit(&step->loaded[i].chunk);
         buffer_deinit(&step->loaded[i].plain);
@@ -108,12 +112,34 @@ static uint64_t position_of(const struct kept_chunk *loaded, struct event_id id)
     return (uint64_t)1 << (id.counter - loaded->header.first);
 }
 
+// Small produces give each event a chunk of its own, and steps cost far less than a seek for each.
+// Returns whether the strands' iterator has reached the id's chunk in that way.
+static bool step_to_place(struct latest_step *step, struct event_id id, struct chunk_place *place)
+{
+    while (disk_iterator_is_valid(step->strands) &&
+           strand_at(step->strands, id.actor, place) == 0 && place->first <= id.counter) {
+        if (id.counter <= place->record.last) {
+            return true;
+        }
+        if (id.counter - place->record.last > NEAR_COUNTERS) {
+            return false;
+        }
+        disk_iterator_next(step->strands);
+    }
+    return false;
+}
+
 // Returns 0, STORE_NOT_FOUND if no chunk holds the event, or ERR_*.
 static int load_chunk(struct latest_step *step, struct event_id id, struct kept_chunk *loaded)
 {
     struct read *read = step->read;
     struct chunk_place place;
-    int result = strand_find(step->strands, id.actor, id.counter, &place);
+    bool is_near = step_to_place(step, id, &place);
+    int result = is_near ? 0 : strand_find(step->strands, id.actor, id.counter, &place);
+    if (is_near && !step->chunks_near) {
+        result =
+            disk_iterator_open(step->store->log, LOG_CHUNKS, DISK_READ_POINT, &step->chunks_near);
+    }
     if (result < 0) {
         return result;
     }
@@ -124,8 +150,11 @@ static int load_chunk(struct latest_step *step, struct event_id id, struct kept_
     }
     buffer_clear(&loaded->chunk);
     loaded->body = (struct bytes){0};
-    int err = chunk_load(step->store, id.actor, place.first, &loaded->chunk, &loaded->header,
-                         &read->reason);
+    const struct event_id first = {.counter = place.first, .actor = id.actor};
+    int err = is_near ? chunk_load_near(step->store, step->chunks_near, first, &loaded->chunk,
+                                        &loaded->header, &read->reason)
+                      : chunk_load(step->store, id.actor, place.first, &loaded->chunk,
+                                   &loaded->header, &read->reason);
     if (err) {
         return err;
     }
@@ -338,11 +367,11 @@ static int search_names(struct latest_step *step)
     struct latest *latest = step->latest;
     struct buffer next_name = {0};
     bool has_more = false;
-    int result = is_same_index(step)
-                     ? index_names_page(step->store->index, step->read->filter,
-                                        buffer_bytes(&latest->after_name), INDEX_PAGE_ROWS_MAX,
-                                        &step->scratch, &has_more, &next_name)
-                     : ERR_CLOSED;
+    uint32_t rows_max = latest->after_name.length == 0 ? FIRST_PAGE_ROWS : INDEX_PAGE_ROWS_MAX;
+    int result = is_same_index(step) ? index_names_page(step->store->index, step->read->filter,
+                                                        buffer_bytes(&latest->after_name), rows_max,
+                                                        &step->scratch, &has_more, &next_name)
+                                     : ERR_CLOSED;
     buffer_deinit(&latest->after_name);
     latest->after_name = next_name;
     if (result == ERR_MEMORY) {
