@@ -286,8 +286,12 @@ bool delivery_advance(struct device *device, int64_t *work)
     bool was_held = retained_holds_tail(device);
     retained_settle(device);
     retained_open(device);
-    int outcome = delivery->needs_tail ? open_tail(device) : 0;
-    delivery->needs_tail = outcome != 0;
+    // A tail that must wait would only take memory, when thousands of clients subscribe at once.
+    int outcome = 0;
+    if (delivery->needs_tail && !retained_holds_tail(device)) {
+        outcome = open_tail(device);
+        delivery->needs_tail = outcome != 0;
+    }
     if (outcome < 0) {
         device_close_for_memory(device);
     }
