@@ -25,6 +25,7 @@ enum {
     PACKET_BYTES_MAX = 1024 * 1024,
     SEND_BYTES = 64 * 1024,
     FILL_IN_FLIGHT = 500,
+    REST_MS = 200,
     TEXT_BYTES = 64,
     SERIAL_OFFSET = 21, // the serial replaces the payload's "id"
     SERIAL_DIGITS = 7,
@@ -304,8 +305,22 @@ static double resident_kb(void)
     return pages * (double)sysconf(_SC_PAGESIZE) / 1e3;
 }
 
+// A broker may go on working after it has answered. It rests when it uses under 2 % of a core.
+static void await_rest(void)
+{
+    for (int i = 0; i < WAIT_MS / REST_MS; i++) {
+        const double before_us = processor_us();
+        struct epoll_event event;
+        require(epoll_wait(load.poller, &event, 1, REST_MS) == 0, "an idle client got a packet");
+        if (processor_us() - before_us < REST_MS * 20) {
+            return;
+        }
+    }
+}
+
 static void begin(void)
 {
+    await_rest();
     load.begin_us = now_us();
     load.begin_processor_us = processor_us();
 }
@@ -392,8 +407,7 @@ static void run_idle(long count, bool is_persistent)
     begin();
     subscribe(add_clients(count, is_persistent), count, 1, true);
     report(count);
-    struct epoll_event event; // a broker may finish its work after it has answered
-    require(epoll_wait(load.poller, &event, 1, 500) == 0, "an idle client got a packet");
+    await_rest();
     printf("%f\n", (resident_kb() - before_kb) / (double)count);
 }
 
