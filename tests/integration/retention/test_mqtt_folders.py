@@ -66,7 +66,7 @@ def no_other_protocol_gets_a_record_and_no_pattern_a_copy(folder):
 def rm_now_takes_the_bytes_of_copies_out_of_every_member(folder):
     with Cluster(folder, 2) as cluster:
         node, other = cluster[1], cluster[2]
-        values = {topic: secret(topic) for topic in ("one", "name", "tree/.a", "kept")}
+        values = {topic: secret(topic) for topic in ("one", "name", "tree/.a", "a/.kept")}
         retain(other, ("one", "older"))
         retain(node, *values.items())
         cluster.wait_equal()
@@ -77,7 +77,7 @@ def rm_now_takes_the_bytes_of_copies_out_of_every_member(folder):
             result = node.weir("rm", *target, "--now", "--yes", "--output", "json", seconds=60)
             other.weir("rm", "--wait", result.json_lines()[0]["removal"], seconds=60)
         for member in (node, other):
-            expect_equal(retained(member), {"kept": values["kept"]})
+            expect_equal(retained(member), {"a/.kept": values["a/.kept"]})
             gone = [values["one"], values["name"], values["tree/.a"]]
             expect_equal(found_in(contents(member.data), gone), [], "the bytes in the files")
 
