@@ -74,6 +74,7 @@ nav:
       - Recipes: recipes.md
       - Integrations: integrations.md
       - Redis clients: redis.md
+      - MQTT: mqtt.md
   - More for operators:
       - Containers: containers.md
       - Services: services.md
