@@ -37,7 +37,8 @@ static void usage(FILE *out)
     fputs("usage: simulation [--seed N | --seeds A..B] [--hours H] [--nodes N] [--trace] "
           "[--trace-id ID]\n"
           "                  [--plain | --numbered | --forgetting | --timers | --loads | "
-          "--dialogue]\n"
+          "--devices |\n"
+          "                   --dialogue]\n"
           "                  [--sick [--condition NAME] [--role NAME] [--gaps]]\n"
           "                  [--rare] [--plant NAME] [--list-plants] [--list-probes]\n\n"
           "Runs simulated clusters; the seed decides everything that happens.\n\n"
@@ -56,6 +57,7 @@ static void usage(FILE *out)
           "  --forgetting    short runs that remove events; otherwise one seed of five does\n"
           "  --timers        runs as with --numbered or --forgetting, and a client of timers\n"
           "  --loads         the same, but a client loads streams again and again\n"
+          "  --devices       short runs with MQTT devices\n"
           "  --dialogue      only the exact dialogue with a healthy cluster, which ends many runs\n"
           "  --sick          a minority is sick or far; judges the delays at the others. Any 64\n"
           "                  seeds in a row have each condition in each role\n"
@@ -269,6 +271,7 @@ static const struct option OPTIONS[] = {
     {"dialogue", no_argument, NULL, 'D'},
     {"timers", no_argument, NULL, 'T'},
     {"loads", no_argument, NULL, 'A'},
+    {"devices", no_argument, NULL, 'M'},
     {"sick", no_argument, NULL, 'K'},
     {"condition", required_argument, NULL, 'c'},
     {"role", required_argument, NULL, 'o'},
@@ -340,7 +343,8 @@ static bool take_option(struct command *command, int option, const char *argumen
         command->kind = option == 'T' ? RUN_TIMERS : RUN_LOADS;
         return true;
     case 'K':
-        command->kind = RUN_SICK;
+    case 'M':
+        command->kind = option == 'K' ? RUN_SICK : RUN_DEVICES;
         return true;
     case 'c':
         return set_condition(command, argument);

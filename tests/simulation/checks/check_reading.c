@@ -38,9 +38,25 @@ static uint32_t next_kept(const struct history_produce *produce, uint32_t place)
     return place;
 }
 
+static void check_served(const struct reader *reader, uint16_t actor,
+                         const struct history_event *known)
+{
+    const struct serving serving = {.machine = reader->machine,
+                                    .host = reader->machine,
+                                    .asked_ns = reader->asked_ns,
+                                    .who = "the final reader"};
+    removal_book_check_served(reader->world, &serving, actor, known);
+}
+
 static void take_event(struct reader *reader, const struct received_event *event)
 {
     struct world *world = reader->world;
+    const struct history_event *known = history_find(&world->history, event->id);
+    if (known && known->kind == KIND_MESSAGE) {
+        reader->read[known->device_produce] = reader->next[known->device_produce] = 1;
+        check_served(reader, event->id.actor, known);
+        return;
+    }
     struct bytes data = event->fields.data;
     uint64_t number = data.length >= EVENT_MARK_LENGTH ? load_be64(data.data) : UINT64_MAX;
     if (number >= world->history.produces_count) {
@@ -71,16 +87,12 @@ static void take_event(struct reader *reader, const struct received_event *event
     *last = produce->state == PRODUCE_ACKED ? (uint32_t)number + 1 : *last;
     reader->read[number]++;
     reader->next[number] = (uint16_t)(place + 1);
-    const struct history_event *known = history_find(&world->history, event->id);
     if (known) {
-        const struct serving serving = {.machine = reader->machine,
-                                        .host = reader->machine,
-                                        .asked_ns = reader->asked_ns,
-                                        .who = "the final reader"};
-        removal_book_check_served(world, &serving, event->id.actor, known);
+        check_served(reader, event->id.actor, known);
         const struct passed_cause *passed = passed_causes_take(&reader->causes, world, event->id);
         if (passed) {
-            causes_judge_reversal(world, reader->machine, serving.who, passed->effect, event->id);
+            causes_judge_reversal(world, reader->machine, "the final reader", passed->effect,
+                                  event->id);
         }
     }
 }

@@ -7,6 +7,7 @@
 #include "storage/removal/sweep_state.h"
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/checks/checks.h"
+#include "tests/simulation/checks/device_book.h"
 #include "tests/simulation/checks/exceptions.h"
 #include "tests/simulation/checks/names.h"
 #include "tests/simulation/clients/remover.h"
@@ -329,6 +330,30 @@ static bool is_within_limits(const struct machine *machine, struct reason *why_n
     return true;
 }
 
+// MQTT's folders keep one event of each name.
+static bool are_folders_trimmed(const struct machine *machine, struct reason *why_not)
+{
+    const struct world *world = machine->world;
+    const struct version_vector *held = &machine->store->published.vector;
+    for (uint32_t n = 0; n < world->device_book->names_count; n++) {
+        const char *name = world->device_book->names[n];
+        unsigned left = 0;
+        for (uint32_t k = 0; k < held->count; k++) {
+            const struct history_strand *strand = branch_strand(machine, held->entries[k].actor);
+            for (uint32_t i = history_event_above(strand, held->entries[k].counter); i-- > 0;) {
+                const struct history_event *event = &strand->events[i];
+                left += event->device_name == name && event->kind != KIND_MESSAGE &&
+                        event->removed_ns == 0;
+            }
+        }
+        if (left > 1) {
+            (void)reason_set(why_not, 0, "%s has %u events", name, left);
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool is_at_rest(struct world *world, struct reason *why_not)
 {
     if (!check_is_converged(world)) {
@@ -340,7 +365,8 @@ static bool is_at_rest(struct world *world, struct reason *why_not)
             return false;
         }
     }
-    return is_within_limits(world->machines[0], why_not);
+    return is_within_limits(world->machines[0], why_not) &&
+           are_folders_trimmed(world->machines[0], why_not);
 }
 
 void check_swept(struct world *world)

@@ -54,6 +54,10 @@ enum event_kind {
     KIND_TIMER, // a SET
     KIND_CANCEL,
     KIND_FIRED,
+    // Those of devices, which have a `device_name` (device_book.h).
+    KIND_MESSAGE,
+    KIND_RETAINED, // the copy of a message
+    KIND_RECORD,   // of a session
 };
 
 struct history_event {
@@ -67,14 +71,16 @@ struct history_event {
     struct event_id was;   // the id under which it was issued before; actor 0: it was not
     struct event_id now;   // the id under which it is issued again; actor 0: it is not
     uint64_t timestamp_ms;
-    uint64_t due_ms;    // the end of its time to live, or 0
-    int64_t removed_ns; // when the first removal that takes it was written, or 0
-    bool is_erased;     // a removal of `weir rm` takes it
-    uint8_t kind;       // enum event_kind
-    uint32_t length;    // encoded
-    uint32_t removal;   // KIND_REMOVAL: its index in the removal book
-    uint32_t timer;     // KIND_TIMER, KIND_CANCEL: its index in the timer book
-    uint32_t operation; // of a numbered client, or UINT32_MAX
+    uint64_t due_ms;         // the end of its time to live, or 0
+    int64_t removed_ns;      // when the first removal that takes it was written, or 0
+    bool is_erased;          // a removal of `weir rm` takes it
+    uint8_t kind;            // enum event_kind
+    uint32_t length;         // encoded
+    uint32_t removal;        // KIND_REMOVAL: its index in the removal book
+    uint32_t timer;          // KIND_TIMER, KIND_CANCEL: its index in the timer book
+    uint32_t operation;      // of a numbered client, or UINT32_MAX
+    uint32_t device_produce; // KIND_MESSAGE
+    const char *device_name; // equal names have the same address; NULL for the other kinds
     struct event_number number;
     uint64_t subscription;      // the hash of its name, if the event is about one
     struct event_id generation; // of a checkpoint; for the other events of a subscription their id

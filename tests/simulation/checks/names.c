@@ -8,8 +8,6 @@
 #include "proto/model/subscriptions/subscription_event.h"
 #include "tests/simulation/checks/history.h"
 
-enum { TEXT_LENGTH_MAX = 80 };
-
 static bool has_prefix(const char *text, const char *prefix)
 {
     return strncmp(text, prefix, strlen(prefix)) == 0;
@@ -65,6 +63,22 @@ static bool pattern_matches(const char *pattern, enum dot_rule dots, const char 
         return true;
     }
     return components_match(pattern, name, dots == DOTS_SKIPPED || is_link ? FNM_PERIOD : 0);
+}
+
+struct names_text names_text_of(const struct filter_entry *entry)
+{
+    struct names_text names = {.is_exact = entry->is_exact, .dots = entry->dots};
+    copy_text(entry->text, names.text);
+    return names;
+}
+
+bool names_have(const struct names_text *names, const char *name)
+{
+    if (names->is_exact) {
+        return strcmp(names->text, name) == 0;
+    }
+    return has_prefix(names->text, "/$weir/") == has_prefix(name, "/$weir/") &&
+           pattern_matches(names->text, names->dots, name);
 }
 
 uint32_t names_matching(const struct filter_entry *entry)

@@ -444,7 +444,8 @@ static uint64_t pass_empty_to_seal(const struct history_strand *strand, uint64_t
     for (uint32_t i = history_event_above(strand, counter);
          strand->is_sealed && i < strand->events_count && counter < strand->seal; i++) {
         const struct history_event *event = &strand->events[i];
-        if (event->removed_ns == 0 && (event->kind == KIND_OTHER || event->kind == KIND_PARKED)) {
+        if (event->removed_ns == 0 &&
+            (event->kind == KIND_OTHER || event->kind == KIND_PARKED || event->device_name)) {
             break;
         }
         counter = event->counter;

@@ -16,6 +16,7 @@
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/checks/check_dots.h"
 #include "tests/simulation/checks/check_group_notices.h"
+#include "tests/simulation/checks/device_book.h"
 #include "tests/simulation/checks/ledger.h"
 #include "tests/simulation/checks/names.h"
 #include "tests/simulation/harness/machine.h"
@@ -99,18 +100,26 @@ static bool has_prefix(struct bytes name, const char *prefix)
     return name.length >= strlen(prefix) && memcmp(name.data, prefix, strlen(prefix)) == 0;
 }
 
+static bool has_name(const struct known_removal *known, const struct history_event *event)
+{
+    if (event->device_name) {
+        return names_have(&known->text, event->device_name);
+    }
+    return event->kind == KIND_TIMER
+               ? known->targets >> event->target & 1
+               : (known->names >> event->name & 1) &&
+                     (event->name != NAME_SYSTEM || event->kind == KIND_PARKED);
+}
+
 bool known_removal_takes(const struct known_removal *known, uint16_t actor,
                          const struct history_event *event)
 {
     uint64_t due_ms = known->removal.due_ms;
     bool is_due = known->removal.is_behind_seals ? event->timestamp_ms < due_ms
                                                  : event->due_ms != 0 && event->due_ms <= due_ms;
-    bool has_name = event->kind == KIND_TIMER
-                        ? known->targets >> event->target & 1
-                        : (known->names >> event->name & 1) &&
-                              (event->name != NAME_SYSTEM || event->kind == KIND_PARKED);
-    return has_name && (known->removal.trimmed.length == 0 || event->number.number > 0) &&
-           (due_ms == 0 || is_due) &&
+    return (due_ms == 0 || is_due) && has_name(known, event) &&
+           (!known->removal.is_transient || event->kind == KIND_MESSAGE) &&
+           (known->removal.trimmed.length == 0 || event->number.number > 0) &&
            position_is_done(&known->removal.position, (struct event_id){event->counter, actor});
 }
 
@@ -349,6 +358,7 @@ static void take_removal(struct removal_book *book, const struct machine *writer
     memory_must(removal_decode(data, &known.removal));
     known.pattern = hash64(known.removal.names.text);
     known.names = names_matching(&known.removal.names);
+    known.text = names_text_of(&known.removal.names);
     if (namespace_is_timer(known.removal.names.text)) {
         known.targets = 1U << history_name_of(timer_target_of(known.removal.names.text));
     }
@@ -510,6 +520,9 @@ void removal_book_take(struct removal_book *book, const struct machine *writer,
     added->kind = added->name == NAME_SYSTEM ? classify_event(event, id, added) : KIND_OTHER;
     added->due_ms = event_due_ms(event, added->timestamp_ms);
     added->length = (uint32_t)event->encoded.length;
+    if (book->world->options.devices) {
+        device_book_take(book->world->device_book, writer, id, added, event);
+    }
     if (added->kind == KIND_REMOVAL) {
         added->removal = book->removals_count;
         take_removal(book, writer,
@@ -644,7 +657,7 @@ void removal_book_hold(struct removal_book *book, const struct machine *machine,
             removal->held_ns[machine->index] = gone >> i & 1 ? 0 : book->world->schedule.now.ns;
         } else if (event->kind == KIND_TIMER) {
             book->world->timers.events[event->timer].came_as_hole |= gone >> i & 1;
-        } else if ((gone >> i & 1) && event->name != NAME_SYSTEM &&
+        } else if ((gone >> i & 1) && (event->name != NAME_SYSTEM || event->kind == KIND_MESSAGE) &&
                    !removal_book_find_held(machine, actor, event, INT64_MAX)) {
             book->hole = (struct event_id){.counter = event->counter, .actor = actor};
         }

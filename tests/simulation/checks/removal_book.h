@@ -10,6 +10,7 @@
 #include "proto/model/requests/reply.h"
 #include "proto/model/requests/request.h"
 #include "tests/simulation/checks/history.h"
+#include "tests/simulation/checks/names.h"
 #include "tests/simulation/harness/network.h"
 #include "tests/simulation/harness/options.h"
 
@@ -21,6 +22,7 @@ struct known_removal {
     struct position finished_by;   // likewise: the ids of those generations
     struct removal removal;        // without its names
     uint64_t pattern;              // the hash of its name or pattern
+    struct names_text text;        // for the events of devices
     uint32_t names;   // a bit for each of HISTORY_NAMES; NAME_SYSTEM stands for parked events
     uint32_t targets; // the same for the names whose timers it erases
     bool is_on_branch;

@@ -1,7 +1,7 @@
 // Each event that a new removal is the first to take needs a cause: a request, a step, a part of a
 // transaction, a policy that can be in force at the writer, a time to live, or the erasure of the
-// original of a parked copy. The rules restate docs/retention.md. Ages count from an event's
-// timestamp to the true time.
+// original of a parked copy, or a later event in one of MQTT's folders. The rules restate
+// docs/retention.md. Ages count from an event's timestamp to the true time.
 #include <inttypes.h>
 #include <stdlib.h>
 
@@ -337,6 +337,37 @@ bool policy_can_be_in_force(const struct machine *writer, const struct known_pol
     return has_stored(writer, known) || known->is_told[writer->index];
 }
 
+// MQTT's folders keep the last event of each name, until it expires. The writer must hold it.
+static bool is_replaced(const struct judging *judging, struct event_id id,
+                        const struct history_event *event)
+{
+    const struct version_vector *held = &judging->writer->store->published.vector;
+    for (uint32_t k = 0; k < held->count; k++) {
+        uint16_t actor = held->entries[k].actor;
+        const struct history_strand *strand = branch_strand(judging->writer, actor);
+        for (uint32_t i = history_event_above(strand, id.counter - 1);
+             i < strand->events_count && strand->events[i].counter <= held->entries[k].counter;
+             i++) {
+            const struct history_event *later = &strand->events[i];
+            if (later->device_name == event->device_name &&
+                event_id_compare((struct event_id){later->counter, actor}, id) > 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+// A node that is short of space removes messages of QoS 0 early. No other message expires.
+static bool is_evicted(const struct judging *judging, const struct history_event *event)
+{
+    const struct machine *writer = judging->writer;
+    int64_t before_ns = writer->world->schedule.now.ns - duration_ms(CONFIRMED_MS).ns;
+    return event->kind == KIND_MESSAGE && judging->known->removal.is_transient &&
+           writer->was_full &&
+           (writer->full_until.ns > before_ns || writer->frozen_until.ns > before_ns);
+}
+
 static bool has_cause(const struct judging *judging, struct event_id id,
                       const struct history_event *event)
 {
@@ -346,7 +377,12 @@ static bool has_cause(const struct judging *judging, struct event_id id,
     }
     if (judging->known->removal.due_ms != 0 && !judging->known->removal.is_behind_seals) {
         world_note(book->world, RARE_TTL_ENDED);
-        return event->due_ms <= judging->now_ms;
+        return event->due_ms <= judging->now_ms || is_evicted(judging, event);
+    }
+    if (event->device_name) {
+        return event->kind != KIND_MESSAGE &&
+               (is_replaced(judging, id, event) ||
+                (event->due_ms != 0 && event->due_ms <= judging->now_ms));
     }
     if (event->kind == KIND_PARKED) {
         const struct history_event *original = history_find(&book->world->history, event->was);

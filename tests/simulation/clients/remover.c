@@ -323,7 +323,7 @@ static void on_next(struct happening *happening)
     bool is_waiting = plain_client_is_connected(&remover->client) &&
                       world->schedule.now.ns < remover->sent_ns + (int64_t)PATIENCE_MS * 1000000;
     disturb(remover, machine);
-    if (!is_waiting && machine->is_up) {
+    if (!is_waiting && machine->is_up && !world->options.devices) {
         struct request request = choose_request(remover, machine);
         remover_send(remover, machine->index, &request);
     }

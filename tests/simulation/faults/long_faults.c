@@ -7,10 +7,13 @@
 #include "tests/simulation/clients/numbered_client.h"
 #include "tests/simulation/faults/admin.h"
 #include "tests/simulation/faults/ambush_state.h"
+#include "tests/simulation/faults/scenario.h"
 #include "tests/simulation/harness/world_run.h"
 
 enum {
     SLOWER_PACE = 12,
+    CUT_PACE_MS = 12000, // a longer cut has no more work than one of this length
+    SLOW_CLOCK_MS = 300000,
     SLOW_SERVICE_MS = 120000, // a seal, an election and a slot, at seconds for each sync
 };
 
@@ -170,6 +173,28 @@ static void run_full_disk(struct world *world)
     world_note(world, RARE_FULL_FOR_MINUTES);
 }
 
+// --- A long cut --------------------------------------------------------------------------------
+
+// The clock is set a while before the cut, and stays slow.
+static void run_cut(struct world *world)
+{
+    unsigned cut_off = (unsigned)random_below(&world->random, world->machines_count);
+    if (world_chance(world, 60)) {
+        struct machine *slow = world->machines[random_below(&world->random, world->machines_count)];
+        world_trace(world, "slow clock", slow->index, 0, 0);
+        machine_set_clock(slow, -SLOW_CLOCK_MS);
+    }
+    world_pass(world, world_between(world, 3000, 6000));
+    world_trace(world, "partition", 1U << cut_off, false, 0);
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        network_path(&world->network, i, cut_off)->is_blocked = i != cut_off;
+        network_path(&world->network, cut_off, i)->is_blocked = i != cut_off;
+    }
+    network_paths_changed(&world->network);
+    world_pass(world, world->options.cut_ms);
+    scenario_mend_paths(world);
+}
+
 // --- The course --------------------------------------------------------------------------------
 
 static void heal(struct world *world)
@@ -189,7 +214,11 @@ void long_faults_run(struct world *world)
 {
     struct options *options = &world->options;
     unsigned pace = options->long_fault == LONG_FAULT_FULL_DISK ? SLOWER_PACE : 2;
+    if (options->long_fault == LONG_FAULT_CUT) {
+        pace = 1 + (unsigned)(options->cut_ms / CUT_PACE_MS);
+    }
     options->think_ms *= pace;
+    options->device_think_ms *= pace;
     options->numbered_think_ms *= pace;
     if (world->numbered_count > 0) {
         numbered_client_stop(world->numbered[0]);
@@ -198,10 +227,13 @@ void long_faults_run(struct world *world)
         run_slow_disk(world);
     } else if (options->long_fault == LONG_FAULT_SLOW_DISKS) {
         run_slow_disks(world);
+    } else if (options->long_fault == LONG_FAULT_CUT) {
+        run_cut(world);
     } else {
         run_full_disk(world);
     }
     options->think_ms /= pace;
+    options->device_think_ms /= pace;
     options->numbered_think_ms /= pace;
     heal(world);
 }

@@ -6,6 +6,7 @@
 
 #include "server/cluster/cluster.h"
 #include "server/session/node.h"
+#include "server/session/resident.h"
 #include "server/turn.h"
 #include "storage/indexer/indexer_state.h"
 #include "tests/simulation/harness/machine.h"
@@ -21,6 +22,12 @@ bool clean_stop_resign(struct machine *machine)
     }
     machine->turn_wanted = true;
     machine_want_turn(machine);
+    if (machine->world->options.devices) {
+        node_stop_residents(machine->node);
+        if (node_requests_under_way(machine->node) > 0) {
+            return false;
+        }
+    }
     return !atomic_load(&view->is_leader) && !atomic_load(&view->is_coordinator);
 }
 

@@ -524,6 +524,7 @@ void machine_start(struct machine *machine)
     memory_must(node_new(&config, &machine->node));
     memory_must(service_new(machine->node, &machine->env, &machine->service));
     open_cluster(machine);
+    sockets_start(machine);
     machine_size_leader_cache(machine);
     voting_watch_start(&world->voting, machine);
     machine->has_torn_log = false;

@@ -168,6 +168,7 @@ void observe_recovery(struct machine *machine);
 // --- socket.c
 
 struct socket;
+void sockets_start(struct machine *machine); // the front ends, once the cluster is set up
 struct socket *socket_new(struct machine *machine, uint64_t dial);
 struct endpoint *socket_endpoint(struct socket *socket);
 // In a turn of the loop.

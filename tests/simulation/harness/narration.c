@@ -110,6 +110,18 @@ static const struct sentence SENTENCES[] = {
     {"nack", DETAIL, "$ag refuses $cn events"},
     {"extend", DETAIL, "$ag still works on $cn events"},
     {"dies", DETAIL, "$ag dies"},
+    {"slow clock", CLUSTER, "the clock of $am is five minutes slow"},
+    {"connect", DETAIL, "device $an connects to $bm: $cx"},
+    {"device leaves", DETAIL, "device $an leaves $bz"},
+    {"device is closed", DETAIL, "device $an loses its connection to $bm (by a cut: $cy)"},
+    {"packet", DETAIL, "device $an gets $bp $cn"},
+    {"subscribe", DETAIL, "device $an subscribes to filter $bn, with the options $cn"},
+    {"unsubscribe", DETAIL, "device $an unsubscribes from filter $bn"},
+    {"publish", DETAIL, "a device sends message $an to topic $bn: $cq"},
+    {"will", DETAIL, "its will is message $an"},
+    {"delivery", DETAIL, "device $an gets message $bn, with QoS $cn"},
+    {"message", DETAIL, "message $an is stored as $bn.$cn"},
+    {"record", DETAIL, "a record of device $an is stored as $bn.$cn"},
     {"change of a group", DETAIL, "the operator changes group-$an at $cm"},
     {"about a group", DETAIL, "the log says of group-$an: $bw (counter $cn)"},
 };
@@ -136,6 +148,16 @@ static const char *const REQUESTS[] = {
 };
 static const char *const DISK_FAULTS_NAMES[] = {"write", "sync", "read"};
 static const char *const GROUP_RECORDS[] = {NULL, "created", "reset", "deleted", "checkpoint"};
+
+static const char *const SESSIONS[] = {NULL, "clean session", "resumes", "clean start"};
+static const char *const DEPARTURES[] = {"with DISCONNECT", "without DISCONNECT", "in silence"};
+static const char *const PACKETS[] = {[2] = "CONNACK with session",
+                                      [4] = "PUBACK",
+                                      [5] = "PUBREC",
+                                      [7] = "PUBCOMP",
+                                      [9] = "SUBACK",
+                                      [11] = "UNSUBACK",
+                                      [14] = "DISCONNECT"};
 
 static void say_machines(uint64_t bits)
 {
@@ -179,6 +201,18 @@ static void say_number(const struct world *world, char kind, uint64_t number)
         break;
     case 'w':
         fputs(NAME_OF(GROUP_RECORDS, number), stdout);
+        break;
+    case 'x':
+        fputs(NAME_OF(SESSIONS, number), stdout);
+        break;
+    case 'z':
+        fputs(NAME_OF(DEPARTURES, number), stdout);
+        break;
+    case 'p':
+        fputs(NAME_OF(PACKETS, number), stdout);
+        break;
+    case 'q':
+        printf("QoS %" PRIu64 "%s", number % 10, number >= 10 ? ", retained" : "");
         break;
     case 's':
         say_machines(number & (((uint64_t)1 << world->machines_count) - 1));
@@ -330,63 +364,72 @@ void name_actors(const struct world *world, char *text, size_t length)
     }
 }
 
+static const char *const MEANINGS[][2] = {
+    {"format", "the format rises only by command, and before the chunks that need it"},
+    {"access", "nobody reads or writes without a right, or is refused what is his for ever"},
+    {"after", "a request with `after` is served when the node holds what it names, not before"},
+    {"ahead", "a group's checkpoint says of no event that it is done that nobody acknowledged"},
+    {"assertion", "production code found a state that cannot be"},
+    {"atomic", "the events of a transaction are stored together, and become visible at once"},
+    {"attempts", "only failures count as attempts, and who is silent gets nothing more"},
+    {"availability", "every member takes events"},
+    {"bounds", "a group keeps to its limits"},
+    {"causes", "no reader gets an event before one that its writer's node had shown by then"},
+    {"convergence", "when faults end all machines come to hold the same"},
+    {"damage", "a chunk that rots on one disk is mended from another"},
+    {"dialogue", "a client alone with a healthy cluster gets exactly the documented answers"},
+    {"durability", "what was acknowledged is on disks, and stays there; what was refused is not"},
+    {"erased", "the bytes of erased events leave the disk"},
+    {"freed", "a node whose disk is full removes events, and gets room"},
+    {"kept", "an event goes only by a removal, and a removal takes only events that are due"},
+    {"notice", "a reader is told of removed events only if it has lost one, and only once"},
+    {"removed", "a node that holds a removal does not serve, send or reissue its events"},
+    {"swept", "in the end all limits hold, and no log has a removed event"},
+    {"fork", "a node that others contradict takes no events"},
+    {"gaps", "a sick member holds up no client of the others, and refuses what it cannot do"},
+    {"groups", "a group hands out the events that it is to hand out, as often as it may"},
+    {"identity", "an id names the same event everywhere, for ever"},
+    {"key", "events of one key go to one consumer at a time, in order"},
+    {"leave", "who has left has passed on all its events"},
+    {"linearizable", "transactions, numbered produces and reads behave as if done in turn"},
+    {"liveness", "what is asked for is done in time"},
+    {"memory", "nobody sends more than was granted"},
+    {"numbered", "the log has exactly the numbered events that the answers tell"},
+    {"order", "events come in the order that was promised; none comes below what was read"},
+    {"poison", "nobody takes an event whose counter comes from nowhere"},
+    {"reading", "who reads everything gets all that was acknowledged, once, in order"},
+    {"reads", "an answer is what the node holds"},
+    {"redundancy", "each event comes to each machine once"},
+    {"repeats", "what was acknowledged does not come again without a reason"},
+    {"restart", "every machine can start again"},
+    {"skipped", "every event that a group wants is acknowledged in the end"},
+    {"start", "a subscription begins where it was asked to"},
+    {"subscription", "a subscription gets each event that it wants, once, and no other"},
+    {"http", "an HTTP answer is well formed, and its status, cursors and limit fit its body"},
+    {"latest", "a view has the highest event of each namespace, and gets no outdated one"},
+    {"newest", "the cache gives the newest event, version and length that the log gives"},
+    {"numbers", "a read by number is told of exactly the numbers that it does not get"},
+    {"redis", "Redis clients get the entries and replies that docs/redis.md promises"},
+    {"ticks", "of two events acknowledged over 3 s apart, the later has the higher id"},
+    {"tags", "a repeated produce is stored once and in order, or a fault leaves it unknown"},
+    {"keys", "a node never stores a local key that it has, and a repeat names its events"},
+    {"copies", "while a near member keeps up, an answer waits for its copy, and not for long"},
+    {"timers", "a timer fires once and never early, unless it is cancelled or erased"},
+    {"mqtt", "a node sends only the packets that MQTT allows"},
+    {"serving", "a node without a fault of its own serves its devices, also when cut off"},
+    {"session", "a subscriber gets each message of QoS 1 since its SUBACK, in order"},
+    {"once", "a message is stored once for each attempt, and with QoS 2 once in all"},
+    {"retained", "once the nodes have met, they and their subscribers have the newest value"},
+    {"offline", "the status of a connected device is its birth message"},
+    {"will", "the will of a device that is gone is published"},
+    {"expiry", "messages of QoS 0 and cleared values expire, and no others"},
+    {"patience", "messages of QoS 0 share commits, and wait 200 ms at most"},
+    {"trial", "a cluster notices nothing of a backup of it that is tried"},
+    {"transient", "a transient subscription writes no position"},
+};
+
 const char *check_meaning(const char *check)
 {
-    static const char *const MEANINGS[][2] = {
-        {"format", "the format rises only by command, and before the chunks that need it"},
-        {"access", "nobody reads or writes without a right, or is refused what is his for ever"},
-        {"after", "a request with `after` is served when the node holds what it names, not before"},
-        {"ahead", "a group's checkpoint says of no event that it is done that nobody acknowledged"},
-        {"assertion", "production code found a state that cannot be"},
-        {"atomic", "the events of a transaction are stored together, and become visible at once"},
-        {"attempts", "only failures count as attempts, and who is silent gets nothing more"},
-        {"availability", "every member takes events"},
-        {"bounds", "a group keeps to its limits"},
-        {"causes", "no reader gets an event before one that its writer's node had shown by then"},
-        {"convergence", "when faults end all machines come to hold the same"},
-        {"damage", "a chunk that rots on one disk is mended from another"},
-        {"dialogue", "a client alone with a healthy cluster gets exactly the documented answers"},
-        {"durability",
-         "what was acknowledged is on disks, and stays there; what was refused is not"},
-        {"erased", "the bytes of erased events leave the disk"},
-        {"freed", "a node whose disk is full removes events, and gets room"},
-        {"kept", "an event goes only by a removal, and a removal takes only events that are due"},
-        {"notice", "a reader is told of removed events only if it has lost one, and only once"},
-        {"removed", "a node that holds a removal does not serve, send or reissue its events"},
-        {"swept", "in the end all limits hold, and no log has a removed event"},
-        {"fork", "a node that others contradict takes no events"},
-        {"gaps", "a sick member holds up no client of the others, and refuses what it cannot do"},
-        {"groups", "a group hands out the events that it is to hand out, as often as it may"},
-        {"identity", "an id names the same event everywhere, for ever"},
-        {"key", "events of one key go to one consumer at a time, in order"},
-        {"leave", "who has left has passed on all its events"},
-        {"linearizable", "transactions, numbered produces and reads behave as if done in turn"},
-        {"liveness", "what is asked for is done in time"},
-        {"memory", "nobody sends more than was granted"},
-        {"numbered", "the log has exactly the numbered events that the answers tell"},
-        {"order", "events come in the order that was promised; none comes below what was read"},
-        {"poison", "nobody takes an event whose counter comes from nowhere"},
-        {"reading", "who reads everything gets all that was acknowledged, once, in order"},
-        {"reads", "an answer is what the node holds"},
-        {"redundancy", "each event comes to each machine once"},
-        {"repeats", "what was acknowledged does not come again without a reason"},
-        {"restart", "every machine can start again"},
-        {"skipped", "every event that a group wants is acknowledged in the end"},
-        {"start", "a subscription begins where it was asked to"},
-        {"subscription", "a subscription gets each event that it wants, once, and no other"},
-        {"http", "an HTTP answer is well formed, and its status, cursors and limit fit its body"},
-        {"latest", "a view has the highest event of each namespace, and gets no outdated one"},
-        {"newest", "the cache gives the newest event, version and length that the log gives"},
-        {"numbers", "a read by number is told of exactly the numbers that it does not get"},
-        {"redis", "Redis clients get the entries and replies that docs/redis.md promises"},
-        {"ticks", "of two events acknowledged over 3 s apart, the later has the higher id"},
-        {"tags", "a repeated produce is stored once and in order, or a fault leaves it unknown"},
-        {"keys", "a node never stores a local key that it has, and a repeat names its events"},
-        {"copies", "while a near member keeps up, an answer waits for its copy, and not for long"},
-        {"timers", "a timer fires once and never early, unless it is cancelled or erased"},
-        {"trial", "a cluster notices nothing of a backup of it that is tried"},
-        {"transient", "a transient subscription writes no position"},
-    };
     for (unsigned i = 0; i < sizeof MEANINGS / sizeof MEANINGS[0]; i++) {
         if (strcmp(MEANINGS[i][0], check) == 0) {
             return MEANINGS[i][1];

@@ -504,6 +504,46 @@ static void choose_mixed(struct options *options, uint64_t seed, unsigned nodes,
     }
 }
 
+// The devices' events are not among the history's names, so the run has no other readers, no `rm`
+// and no policy. No event is issued again under another id.
+static void choose_devices(struct options *options, uint64_t seed, unsigned nodes)
+{
+    static const unsigned SIZES[] = {1, 2, 2, 3, 3, 3, 3, 3, 4};
+    struct random random;
+    random_init(&random, seed ^ 0xde71ce5ULL);
+    unsigned own = SIZES[random_below(&random, sizeof SIZES / sizeof *SIZES)];
+    *options = (struct options){
+        .seed = seed,
+        .nodes = nodes > 0 ? nodes : own,
+        .devices = true,
+        .forgets = true,
+        .faults_ms = 15000,
+        .steady_ms = 1000,
+        .think_ms = 500,
+        .batch_max = 4,
+        .event_bytes_max = 60,
+        .start_wait_ms = 2000,
+        .recent_bytes = 1 * MIB,
+        .walk_bytes = 1 * MIB,
+    };
+    choose_faults(options, &random);
+    options->old_disks = options->cloned_disks = options->poison = false;
+    choose_upkeep(options);
+    options->device_think_ms = 100 + (unsigned)random_below(&random, 300);
+    options->producers = chance(&random, 30);
+    options->compress = chance(&random, 50);
+    options->recent_bytes = chance(&random, 25) ? 2 * KIB : options->recent_bytes;
+    options->short_reads = chance(&random, 30);
+    options->torn_logs = chance(&random, 20);
+    options->access = options->has_secret = chance(&random, 15);
+    options->has_stream = chance(&random, 15);
+    if (options->nodes > 1 && chance(&random, 30)) {
+        options->long_fault = LONG_FAULT_CUT;
+        options->cut_ms =
+            chance(&random, 4) ? 3600000 : 10000 + (int64_t)random_below(&random, 60000);
+    }
+}
+
 // Small caches evict streams, forget notes and leave gaps in the recent blocks.
 static void choose_loads(struct options *options)
 {
@@ -543,6 +583,8 @@ void options_from_seed(struct options *options, uint64_t seed, unsigned nodes, e
         choose_dialogue(options, seed, nodes);
     } else if (kind == RUN_SICK) {
         choose_sick(options, seed, nodes);
+    } else if (kind == RUN_DEVICES) {
+        choose_devices(options, seed, nodes);
     } else if (kind == RUN_NUMBERED) {
         choose_voting(options, seed, nodes);
         choose_clients(options, kind);

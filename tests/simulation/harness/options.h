@@ -35,6 +35,7 @@ enum long_fault {
     LONG_FAULT_SLOW_DISK, // long_faults.h
     LONG_FAULT_SLOW_DISKS,
     LONG_FAULT_FULL_DISK,
+    LONG_FAULT_CUT,
     LONG_FAULT_UNNOTICED_REVERT, // reverts.h
     LONG_FAULT_LAST_MEMBER,
 };
@@ -103,6 +104,7 @@ enum run_kind {
     RUN_TIMERS,     // RUN_NUMBERED or RUN_FORGETTING, with timers
     RUN_SICK,       // a minority is sick or far, and the delays at the others are judged
     RUN_LOADS,      // RUN_NUMBERED or RUN_FORGETTING, with repeated loads of streams
+    RUN_DEVICES,    // MQTT devices
 };
 
 // The option of the command line that chooses it, after a space; or "".
@@ -110,7 +112,7 @@ static inline const char *run_kind_option(enum run_kind kind)
 {
     static const char *const OPTIONS[] = {
         "",          " --plain", " --numbered", " --forgetting", " --dialogue",
-        " --timers", " --sick",  " --loads"};
+        " --timers", " --sick",  " --loads",    " --devices"};
     return OPTIONS[kind];
 }
 
@@ -124,6 +126,8 @@ struct options {
     unsigned consumers;
     unsigned numbered; // clients
     unsigned numbered_think_ms;
+    unsigned device_think_ms;
+    int64_t cut_ms;     // of LONG_FAULT_CUT
     unsigned ledgers;   // durable subscriptions
     int64_t faults_ms;  // how long the phase of faults lasts
     int64_t steady_ms;  // how long is measured at the end
@@ -137,6 +141,8 @@ struct options {
     bool has_secret;
     bool linearizable_reads; // the setting for Redis clients
     bool redis;              // clients (redis_clients.h)
+    bool devices;            // MQTT clients (devices.h); no other client reads until the end
+    bool has_stream;         // of QoS 0 messages, at the end
     bool http;               // every second client speaks it (http_gateway.h)
     bool tags;               // most producers repeat their produces
     bool local_keys;         // producers use them

@@ -12,10 +12,13 @@
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
 #include "server/cluster/peer_state.h"
+#include "tests/simulation/checks/check_devices.h"
 #include "tests/simulation/checks/check_groups.h"
+#include "tests/simulation/checks/check_serving.h"
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/checks/ledger.h"
 #include "tests/simulation/clients/consumer.h"
+#include "tests/simulation/clients/devices.h"
 #include "tests/simulation/clients/latest_reader.h"
 #include "tests/simulation/clients/number_reader.h"
 #include "tests/simulation/clients/numbered_client.h"
@@ -82,6 +85,7 @@ static void start_producers(struct world *world)
     number_reader_start(world->number_reader);
     latest_reader_start(world->latest_reader);
     redis_clients_start(world->redis);
+    devices_start(world->devices);
     timer_client_start(world->timer_client);
 }
 
@@ -95,7 +99,7 @@ static void start_all(struct world *world)
     for (unsigned i = 0; i < world->consumers_count; i++) {
         consumer_start(world->consumers[i]);
     }
-    if (world->options.scenario != SCENARIO_VOTING) {
+    if (world->options.scenario != SCENARIO_VOTING && !world->options.devices) {
         reader_start(world->reader);
     }
     tokens_start(world->tokens);
@@ -118,6 +122,7 @@ static void stop_producers(struct world *world)
     number_reader_stop(world->number_reader);
     latest_reader_stop(world->latest_reader);
     redis_clients_stop(world->redis);
+    devices_stop(world->devices);
     timer_client_stop(world->timer_client);
 }
 
@@ -332,7 +337,7 @@ static bool come_to_rest(struct world *world, int64_t *converged_ms_out)
         check_consumers_failed(world, consume_ms);
         return false;
     }
-    if (!bring_groups_to_rest(world)) {
+    if (!bring_groups_to_rest(world) || (world->options.devices && !serving_come_to_rest(world))) {
         return false;
     }
     if (world_pass_until(world, check_tokens_are_tried, TOKENS_MS, POLL_MS) < 0) {
@@ -403,6 +408,9 @@ static void run_steady(struct world *world)
         if (world->violation.check || !restart_rescued(world)) {
             return;
         }
+        if (world->options.has_stream) {
+            check_commits_are_shared(world);
+        }
         check_swept(world);
         check_disks(world);
         upgrade_check_done(world);
@@ -424,6 +432,7 @@ static bool run_long_fault(struct world *world)
     case LONG_FAULT_SLOW_DISK:
     case LONG_FAULT_SLOW_DISKS:
     case LONG_FAULT_FULL_DISK:
+    case LONG_FAULT_CUT:
         start_producers(world);
         long_faults_run(world);
         break;

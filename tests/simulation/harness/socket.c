@@ -10,6 +10,7 @@
 #include "proto/wire/peer_wire.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/settings.h"
+#include "server/frontend/mqtt/settings.h"
 #include "server/frontend/resp/settings.h"
 #include "server/turn.h"
 #include "tests/simulation/checks/checks.h"
@@ -58,6 +59,15 @@ static void on_writable(struct endpoint *endpoint)
 
 static const struct endpoint_ops SOCKET_OPS = {.readable = on_readable, .writable = on_writable};
 
+static const struct mqtt_settings MQTT = {.openness = MQTT_OPEN};
+
+void sockets_start(struct machine *machine)
+{
+    if (machine->world->options.devices) {
+        memory_must(FRONTEND_MQTT.start(machine->service, &MQTT));
+    }
+}
+
 static void open_frontend(struct socket *socket, const struct frontend_ops *ops)
 {
     static const struct resp_settings LOCAL = {.openness = RESP_OPEN};
@@ -68,7 +78,8 @@ static void open_frontend(struct socket *socket, const struct frontend_ops *ops)
         socket->machine->world->options.linearizable_reads ? &LINEARIZABLE : &LOCAL;
     const struct frontend_config config = {
         .settings = ops == &FRONTEND_RESP   ? (const void *)redis
-                    : ops == &FRONTEND_HTTP ? &HTTP
+                    : ops == &FRONTEND_HTTP ? (const void *)&HTTP
+                    : ops == &FRONTEND_MQTT ? &MQTT
                                             : NULL,
         .service = socket->machine->service,
         .peer_name = "simulated",

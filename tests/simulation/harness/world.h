@@ -35,6 +35,8 @@ struct ambush;
 struct remover;
 struct redis_clients;
 struct timer_client;
+struct devices;
+struct device_book;
 
 enum { MESSAGE_KINDS = 128 };
 
@@ -68,6 +70,8 @@ struct world {
     struct latest_reader *latest_reader;
     struct operations operations; // of the numbered clients
     struct redis_clients *redis;
+    struct devices *devices;
+    struct device_book *device_book;
     struct series_book series;
     struct voting_watch voting;
     struct ambush *ambush;

@@ -6,8 +6,10 @@
 
 #include "tests/simulation/checks/access_book.h"
 #include "tests/simulation/checks/check_causes.h"
+#include "tests/simulation/checks/device_book.h"
 #include "tests/simulation/checks/ledger.h"
 #include "tests/simulation/clients/consumer.h"
+#include "tests/simulation/clients/devices.h"
 #include "tests/simulation/clients/latest_reader.h"
 #include "tests/simulation/clients/number_reader.h"
 #include "tests/simulation/clients/numbered_client.h"
@@ -77,6 +79,8 @@ struct world *world_new(const struct options *options, bool is_traced)
     world->number_reader = number_reader_new(world);
     world->latest_reader = latest_reader_new(world);
     world->redis = redis_clients_new(world);
+    world->device_book = device_book_new(world);
+    world->devices = devices_new(world);
     world->reader = reader_new(world);
     world->upkeep = upkeep_new(world);
     world->ledgers = memory_new(options->ledgers, sizeof *world->ledgers);
@@ -101,6 +105,7 @@ void world_free(struct world *world)
     number_reader_free(world->number_reader);
     latest_reader_free(world->latest_reader);
     redis_clients_free(world->redis);
+    devices_free(world->devices);
     reader_free(world->reader);
     timer_client_free(world->timer_client);
     remover_free(world->remover);
@@ -126,6 +131,7 @@ void world_free(struct world *world)
     free(world->numbered);
     admin_free(world->admin);
     access_book_free(world->access);
+    device_book_free(world->device_book);
     cause_book_free(world->causes);
     free(world->machines);
     free(world->producers);

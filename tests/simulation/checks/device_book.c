@@ -1,0 +1,347 @@
+// A message's payload is its number. The records of sessions are not decoded: only their names and
+// the client ids in them matter here.
+#include "tests/simulation/checks/device_book.h"
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "proto/model/events/event.h"
+#include "tests/simulation/harness/machine.h"
+#include "tests/simulation/harness/memory.h"
+
+enum { MINUTE_MS = 60000, DAY_MS = 24 * 60 * MINUTE_MS, CLEARED_DAYS = 30 };
+
+// The rights of tokens cover the first levels, and no native client uses the second.
+const char *const DEVICE_TOPICS[TOPICS_COUNT] = {
+    "metrics/d/0",      "metrics/d/.1",     "metrics/d/2/",     "orders/d/0",
+    "orders/d/1/a*",    "orders/d",         "users/d/0/status", "users/d/1/status",
+    "users/d/2/status", "users/d/3/status", "users/d/4/status", "users/d/5/status",
+};
+const char *const DEVICE_IDS[DEVICES] = {"device-0", "device-1", "device-2",
+                                         "device-3", "device-4", "device-5"};
+
+struct device_book *device_book_new(struct world *world)
+{
+    struct device_book *book = memory_new(1, sizeof *book);
+    book->world = world;
+    return book;
+}
+
+void device_book_free(struct device_book *book)
+{
+    for (uint32_t i = 0; i < book->names_count; i++) {
+        free(book->names[i]);
+    }
+    free(book->names);
+    free(book->messages);
+    free(book->stored);
+    free(book->records);
+    free(book);
+}
+
+// --- What devices send and get -----------------------------------------------------------------
+
+uint32_t device_book_add(struct device_book *book, struct device_message message)
+{
+    assert(message.device <= DEVICES && message.topic < TOPICS_COUNT && message.qos <= 2);
+    store_be32(message.payload, book->messages_count);
+    message.moves = book->moves[message.device];
+    message.sent_ns = book->world->schedule.now.ns;
+    book->messages = memory_grow(book->messages, &book->messages_capacity, book->messages_count + 1,
+                                 sizeof message);
+    book->messages[book->messages_count] = message;
+    return book->messages_count++;
+}
+
+struct control_message device_book_send(struct device_book *book, uint32_t number, unsigned machine)
+{
+    assert(number < book->messages_count);
+    struct device_message *message = &book->messages[number];
+    message->machines |= 1U << machine;
+    world_trace(book->world, message->role == MESSAGE_WILL ? "will" : "publish", number,
+                message->topic, message->qos + 10U * message->is_retained);
+    return (struct control_message){
+        .topic = bytes_of_text(DEVICE_TOPICS[message->topic]),
+        .payload = bytes_of(message->payload, sizeof message->payload),
+        .qos = message->qos,
+        .is_retained = message->is_retained,
+        .is_repeat = message->attempts++ > 0,
+    };
+}
+
+// A repeat of QoS 2 is acknowledged for the event of an earlier attempt.
+static const struct stored_message *find_acknowledged(const struct device_book *book,
+                                                      uint32_t number, unsigned machine)
+{
+    for (uint32_t i = book->messages[number].last_stored + 1; i-- > 0;) {
+        const struct stored_message *stored = &book->stored[i];
+        if (stored->message == number &&
+            book->world->history.produces[stored->produce].machine == machine) {
+            return stored;
+        }
+    }
+    return &book->stored[book->messages[number].last_stored];
+}
+
+// MQTT does not tell the number of copies. Without faults, it must be two.
+static void acknowledge(struct device_book *book, uint32_t number, unsigned machine)
+{
+    struct world *world = book->world;
+    const struct stored_message *stored = find_acknowledged(book, number, machine);
+    struct history_produce *produce = &world->history.produces[stored->produce];
+    const struct history_strand *strand = world->history.strands[stored->id.actor];
+    uint32_t index = history_event_above(strand, stored->id.counter - 1);
+    bool is_sound = world->machines_count > 1 &&
+                    health_are_all_sound(world, machine, book->messages[number].sent_ns);
+    if (is_sound && history_chunk_of(strand, index)->machines < 2) {
+        world_violation(world, "copies",
+                        "m%u acknowledges message %u, event %" PRIu64
+                        ".%u, with one copy and without any fault",
+                        machine, number, stored->id.counter, stored->id.actor);
+    }
+    produce->state = PRODUCE_ACKED;
+    produce->told = stored->id;
+    produce->nodes_durable = is_sound ? 2 : 1;
+    world->history.acked++;
+}
+
+void device_book_answer(struct device_book *book, uint32_t number, unsigned machine, uint8_t code)
+{
+    assert(number < book->messages_count);
+    struct device_message *message = &book->messages[number];
+    if (code >= CONTROL_FAILURE) {
+        message->state = message->attempts == 1 ? PRODUCE_REFUSED : PRODUCE_UNKNOWN;
+    } else {
+        message->state = PRODUCE_ACKED;
+    }
+    if (message->state == PRODUCE_ACKED && message->stored_count > 0) {
+        acknowledge(book, number, machine);
+    } else if (message->state == PRODUCE_ACKED) {
+        world_violation(book->world, "durability", "m%u acknowledges message %u, which no disk has",
+                        machine, number);
+    } else if (message->state == PRODUCE_REFUSED && message->stored_count > 0) {
+        world_violation(book->world, "durability", "m%u refuses message %u, which is stored",
+                        machine, number);
+    }
+}
+
+// Returns TOPICS_COUNT if no device uses it.
+static uint8_t find_topic(struct bytes text)
+{
+    uint8_t topic = 0;
+    while (topic < TOPICS_COUNT && !bytes_equal(text, bytes_of_text(DEVICE_TOPICS[topic]))) {
+        topic++;
+    }
+    return topic;
+}
+
+bool device_book_identify(const struct device_book *book, const struct control_message *delivered,
+                          uint8_t *topic_out, uint32_t *number_out)
+{
+    uint8_t topic = find_topic(delivered->topic);
+    uint32_t number = delivered->payload.length == 4 ? load_be32(delivered->payload.data) : 0;
+    bool is_known = delivered->payload.length == 0
+                        ? topic >= TOPICS_PLAIN && topic < TOPIC_STATUS_FIRST
+                        : delivered->payload.length == 4 && number < book->messages_count &&
+                              book->messages[number].topic == topic;
+    if (!is_known) {
+        world_violation(book->world, "identity", "nobody has published these %zu bytes to %.*s",
+                        delivered->payload.length, (int)delivered->topic.length,
+                        (const char *)delivered->topic.data);
+        return false;
+    }
+    *topic_out = topic;
+    *number_out = delivered->payload.length == 0 ? NO_MESSAGE : number;
+    return true;
+}
+
+// --- What nodes store --------------------------------------------------------------------------
+
+static bool take_prefix(struct bytes *name, const char *prefix)
+{
+    size_t length = strlen(prefix);
+    if (name->length < length || memcmp(name->data, prefix, length) != 0) {
+        return false;
+    }
+    *name = bytes_of(name->data + length, name->length - length);
+    return true;
+}
+
+static const char *intern_name(struct device_book *book, struct bytes name)
+{
+    for (uint32_t i = 0; i < book->names_count; i++) {
+        if (bytes_equal(name, bytes_of_text(book->names[i]))) {
+            return book->names[i];
+        }
+    }
+    book->names =
+        memory_grow(book->names, &book->names_capacity, book->names_count + 1, sizeof *book->names);
+    book->names[book->names_count] = memcpy(memory_new(name.length + 1, 1), name.data, name.length);
+    return book->names[book->names_count++];
+}
+
+static void check_lifetime(const struct device_book *book, struct event_id id,
+                           const struct history_event *added, uint64_t expected_ms)
+{
+    struct world *world = book->world;
+    uint64_t lifetime_ms = added->due_ms == 0 ? 0 : added->due_ms - added->timestamp_ms;
+    bool was_any_full = false;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        was_any_full |= world->machines[i]->was_full;
+    }
+    if (lifetime_ms != expected_ms &&
+        !(expected_ms == DAY_MS && lifetime_ms == MINUTE_MS && was_any_full)) {
+        world_violation(world, "expiry",
+                        "event %" PRIu64 ".%u of %s has a time to live of %" PRIu64
+                        " ms, not %" PRIu64,
+                        id.counter, id.actor, added->device_name, lifetime_ms, expected_ms);
+    }
+}
+
+// Only another node's record tells a node of an open packet id.
+static bool may_lack_receipt(const struct device_book *book, const struct device_message *message,
+                             const struct machine *writer)
+{
+    struct world *world = book->world;
+    const struct history_produce *earlier =
+        &world->history.produces[book->stored[message->last_stored].produce];
+    if (earlier->machine != writer->index) {
+        return !health_is_pair_sound(world, earlier->machine, writer->index, message->sent_ns);
+    }
+    return writer->disk_life != earlier->disk_life ||
+           (book->moves[message->device] != message->moves &&
+            !health_are_all_sound(world, writer->index, message->sent_ns));
+}
+
+static void check_stored(struct device_book *book, const struct machine *writer, struct event_id id,
+                         uint32_t number)
+{
+    const struct device_message *message = &book->messages[number];
+    bool is_too_often = message->role != MESSAGE_WILL && message->stored_count >= message->attempts;
+    if (message->state == PRODUCE_REFUSED) {
+        world_violation(book->world, "durability",
+                        "message %u was refused, and is stored as %" PRIu64 ".%u", number,
+                        id.counter, id.actor);
+    } else if (message->role != MESSAGE_WILL && message->qos == 2 && message->stored_count > 0) {
+        is_too_often |= !may_lack_receipt(book, message, writer);
+        exception_note(book->world, EXCEPTION_RECEIPT_UNKNOWN);
+    }
+    if (is_too_often) {
+        struct event_id earlier = book->stored[message->last_stored].id;
+        world_violation(book->world, "once",
+                        "message %u of QoS %u, sent %u times, is stored as %" PRIu64
+                        ".%u and again as %" PRIu64 ".%u",
+                        number, message->qos, message->attempts, earlier.counter, earlier.actor,
+                        id.counter, id.actor);
+    }
+}
+
+static void take_message(struct device_book *book, const struct machine *writer,
+                         struct stored_message stored, struct history_event *added)
+{
+    struct history *history = &book->world->history;
+    struct device_message *message =
+        stored.message == NO_MESSAGE ? NULL : &book->messages[stored.message];
+    world_trace(book->world, "message", stored.message, stored.id.counter, stored.id.actor);
+    stored.is_retained = !message || message->is_retained;
+    stored.produce = history_new_produce(history, writer->index, writer->life, NAME_SYSTEM, 1);
+    history->produces[stored.produce].first = stored.id;
+    history->produces[stored.produce].stored = 1;
+    added->device_produce = stored.produce;
+    check_lifetime(book, stored.id, added, message && message->qos == 0 ? DAY_MS : 0);
+    if (message) {
+        check_stored(book, writer, stored.id, stored.message);
+        message->stored_count++;
+        message->last_stored = book->stored_count;
+    }
+    book->stored =
+        memory_grow(book->stored, &book->stored_capacity, book->stored_count + 1, sizeof stored);
+    book->stored[book->stored_count++] = stored;
+}
+
+static void take_record(struct device_book *book, struct event_id id, struct bytes data)
+{
+    for (uint8_t device = 0; device < DEVICES; device++) {
+        if (memmem(data.data, data.length, DEVICE_IDS[device], strlen(DEVICE_IDS[device]))) {
+            world_trace(book->world, "record", device, id.counter, id.actor);
+            book->records = memory_grow(book->records, &book->records_capacity,
+                                        book->records_count + 1, sizeof *book->records);
+            book->records[book->records_count++] = (struct stored_record){id, device};
+        }
+    }
+}
+
+void device_book_take(struct device_book *book, const struct machine *writer, struct event_id id,
+                      struct history_event *added, const struct event *event)
+{
+    struct control_message read = {.topic = event->name, .payload = event->data};
+    struct stored_message stored = {.id = id};
+    if (take_prefix(&read.topic, "/$weir/sessions/")) {
+        added->kind = KIND_RECORD;
+    } else if (take_prefix(&read.topic, "/$weir/retained/")) {
+        added->kind = KIND_RETAINED;
+    } else if (take_prefix(&read.topic, "/") && find_topic(read.topic) < TOPICS_COUNT) {
+        added->kind = KIND_MESSAGE;
+    } else {
+        return;
+    }
+    added->device_name = intern_name(book, event->name);
+    if (added->kind == KIND_RECORD) {
+        take_record(book, id, event->data);
+    } else if (!device_book_identify(book, &read, &stored.topic, &stored.message)) {
+        return;
+    } else if (added->kind == KIND_MESSAGE) {
+        take_message(book, writer, stored, added);
+    } else {
+        check_lifetime(book, id, added,
+                       stored.message == NO_MESSAGE ? (uint64_t)CLEARED_DAYS * DAY_MS : 0);
+    }
+}
+
+bool device_book_is_kept(const struct device_book *book, struct event_id id)
+{
+    return id.counter <= machines_hold(book->world, id.actor);
+}
+
+uint32_t device_book_newest(const struct device_book *book, uint8_t topic)
+{
+    struct stored_message newest = {.message = NO_MESSAGE};
+    for (uint32_t i = 0; i < book->stored_count; i++) {
+        const struct stored_message *stored = &book->stored[i];
+        if (stored->topic == topic && stored->is_retained &&
+            event_id_compare(stored->id, newest.id) > 0 && device_book_is_kept(book, stored->id)) {
+            newest = *stored;
+        }
+    }
+    return newest.message;
+}
+
+bool device_book_has_lost_record(const struct device_book *book, unsigned device)
+{
+    for (uint32_t i = 0; i < book->records_count; i++) {
+        if (book->records[i].device == device && !device_book_is_kept(book, book->records[i].id)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool device_book_has_late_record(const struct device_book *book, unsigned device,
+                                 const struct machine *machine, int64_t since_ns)
+{
+    assert(machine->is_up);
+    for (uint32_t i = 0; i < book->records_count; i++) {
+        struct event_id id = book->records[i].id;
+        if (book->records[i].device != device || id.actor == machine->identity.actor ||
+            !version_vector_covers(&machine->store->published.vector, id)) {
+            continue;
+        }
+        const struct history_strand *strand = book->world->history.strands[id.actor];
+        uint32_t index = history_event_above(strand, id.counter - 1);
+        if (history_chunk_of(strand, index)->last_at.ns >= since_ns) {
+            return true;
+        }
+    }
+    return false;
+}
