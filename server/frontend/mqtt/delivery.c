@@ -54,7 +54,10 @@ int delivery_begin(struct device *device)
     }
     find_wanted_values(device);
     device->delivery.needs_tail = true;
-    return broker_copy_end(device->broker, &device->delivery.offline);
+    int err = broker_copy_end(device->broker, &device->delivery.offline);
+    // The message that has replaced a queued value may have expired, so that value is checked too.
+    note_delivered(device, &device->delivery.offline);
+    return err;
 }
 
 void delivery_end(struct device *device)
@@ -225,14 +228,15 @@ static bool send_live(struct device *device, const struct mqtt_event *read, uint
             sending_add_filter(&sending, device, filter);
         }
     }
-    if (!sending.has_filter ||
-        (!sending.is_queued && version_vector_covers(&device->delivery.offline, read->id))) {
+    if (!sending.has_filter) {
         return true;
     }
-    bool is_skipped = is_stale(device, &sending, now_ms);
-    if (is_skipped) {
+    bool was_offline =
+        !sending.is_queued && version_vector_covers(&device->delivery.offline, read->id);
+    bool is_skipped = was_offline || is_stale(device, &sending, now_ms);
+    if (is_skipped && !was_offline) {
         sending_count_skipped(device);
-    } else if (!sending_finish(&sending, device, SEND_LIVE, now_ms)) {
+    } else if (!is_skipped && !sending_finish(&sending, device, SEND_LIVE, now_ms)) {
         return false;
     }
     if (sending.is_queued) {
