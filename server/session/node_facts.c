@@ -60,6 +60,11 @@ struct event_id service_own_last(const struct service *service)
     return (struct event_id){version_vector_get(store_port_vector(service->port), actor), actor};
 }
 
+uint64_t service_clock(const struct service *service)
+{
+    return store_clock(service->node->store);
+}
+
 bool service_knows_tokens(const struct service *service)
 {
     return !access_is_closed(service->access);

@@ -25,6 +25,9 @@ const struct version_vector *service_served(const struct service *service);
 // The last event that this node has written. Its counter is 0 if there is none.
 struct event_id service_own_last(const struct service *service);
 
+// The highest counter that this node has issued or stored. It follows time during a partition.
+uint64_t service_clock(const struct service *service);
+
 // Whether the node knows which tokens are valid.
 bool service_knows_tokens(const struct service *service);
 

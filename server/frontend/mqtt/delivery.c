@@ -199,13 +199,15 @@ void delivery_take_puback(struct device *device, uint16_t packet_id)
 // --- Events ------------------------------------------------------------------------------------
 
 // After a partition, old messages arrive as new ones. A persistent session still gets those of QoS
-// 1, and no message counts as old while its writer's clock is unknown.
+// 1, and no message counts as old while its writer's clock is unknown. A clock may have been set
+// back, so a message is older than a subscription only if its id says so too.
 static bool is_stale(const struct device *device, const struct mqtt_sending *sending,
                      uint64_t now_ms)
 {
     bool is_transient = !sending->is_queued;
     uint64_t stored_ms;
-    if ((!is_transient && device_is_persistent(device)) ||
+    bool is_later = sending->read.id.counter > sending->since_counter;
+    if ((!is_transient && (device_is_persistent(device) || is_later)) ||
         !member_clocks_translate(device_service(device), sending->read.id.actor,
                                  sending->read.timestamp_ms, &stored_ms)) {
         return false;

@@ -25,8 +25,9 @@ struct mqtt_filter {
     struct hash_node node;
     struct list_node link; // in one of the set's lists
     struct version_vector start;
-    struct event_id dot; // see record_filter
-    uint64_t since_ms;   // 0: it is of an earlier connection
+    struct event_id dot;    // see record_filter
+    uint64_t since_ms;      // 0: it is of an earlier connection
+    uint64_t since_counter; // the node's highest counter at that time
     uint32_t subscription_id;
     uint8_t options;
     bool was_qos_1;  // its queue stays when a SUBSCRIBE lowers the QoS

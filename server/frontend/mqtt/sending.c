@@ -10,7 +10,8 @@ enum { PAYLOAD_COPIED_MAX = 4096 };
 bool sending_begin(struct mqtt_sending *sending, struct device *device,
                    const struct mqtt_reader *reader, const struct mqtt_event *read)
 {
-    *sending = (struct mqtt_sending){.reader = reader, .read = *read, .since_ms = UINT64_MAX};
+    *sending = (struct mqtt_sending){
+        .reader = reader, .read = *read, .since_ms = UINT64_MAX, .since_counter = UINT64_MAX};
     buffer_clear(&device->broker->subscription_ids);
     return message_of_event(&read->event, &sending->message);
 }
@@ -26,6 +27,7 @@ void sending_add_filter(struct mqtt_sending *sending, struct device *device,
     sending->is_queued |= filter->was_qos_1 && sending->message.qos > 0;
     sending->options |= filter->options;
     sending->since_ms = MIN(sending->since_ms, filter->since_ms);
+    sending->since_counter = MIN(sending->since_counter, filter->since_counter);
     const uint32_t id = filter->subscription_id;
     if (id != 0 && buffer_append(&device->broker->subscription_ids, bytes_of(&id, sizeof id))) {
         device_close_for_memory(device);

@@ -13,6 +13,7 @@ struct mqtt_sending {
     bool is_queued;    // it is of QoS 1, and one of those filters is or was
     uint8_t options;   // of any of those filters
     uint64_t since_ms; // of the oldest
+    uint64_t since_counter;
 };
 
 // Returns false if the event is not a message.

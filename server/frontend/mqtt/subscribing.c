@@ -95,6 +95,7 @@ static int add_filter(struct filter_change *change, struct bytes text,
         return ERR_MEMORY;
     }
     (*filter_out)->since_ms = change->now_ms;
+    (*filter_out)->since_counter = service_clock(device_service(device));
     return 0;
 }
 
