@@ -224,13 +224,19 @@ static bool send_live(struct device *device, const struct mqtt_event *read, uint
         return true;
     }
     struct bytes topic = sending.message.topic;
+    bool is_passed = false;
     for (const struct mqtt_filter *filter = filter_set_next_match(set, NULL, topic); filter;
          filter = filter_set_next_match(set, filter, topic)) {
-        if (!version_vector_covers(&filter->start, read->id)) {
+        if (version_vector_covers(&filter->start, read->id)) {
+            is_passed = true;
+        } else {
             sending_add_filter(&sending, device, filter);
         }
     }
     if (!sending.has_filter) {
+        if (is_passed && sending.message.is_retained && device->delivery.has_late_starts) {
+            retained_note_message(device, &sending, false);
+        }
         return true;
     }
     bool was_offline =

@@ -54,6 +54,7 @@ struct delivery {
     struct mqtt_reader retained;
     bool wants_retained; // some filter does
     bool may_lack_retained;
+    bool has_late_starts;      // a late record may have moved the filters past newer values
     bool is_checking;          // the read is for the doubted topics
     struct hash_table doubted; // the client may have an outdated value of these topics
     size_t doubted_bytes;

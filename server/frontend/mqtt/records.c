@@ -240,6 +240,7 @@ static void merge_late(struct device *device, const struct session_record *recor
     __attribute__((cleanup(version_vector_deinit))) struct version_vector before = {0};
     int outcome = version_vector_copy(&before, &device->filters.cursor);
     outcome = outcome ? outcome : merge_record(device, record);
+    device->delivery.has_late_starts = true;
     if (outcome < 0) {
         device->is_superseded = true; // its filters must not reach a record
         device_close_for_memory(device);
