@@ -201,6 +201,9 @@ void admission_register(struct device *device)
         return;
     }
     device->is_casual = !device_is_persistent(device) && device->will_events == 0;
+    // A full node could neither keep a will nor discard a session, so it refuses such a client.
+    bool needs_record =
+        device->will_events > 0 || (device->is_clean && earlier && is_resumable(device, earlier));
     if ((earlier && succeed_connection(device, earlier)) ||
         records_absorb(device, device->has_session)) {
         device_close_for_memory(device);
@@ -215,7 +218,7 @@ void admission_register(struct device *device)
     }
     device->state = DEVICE_REGISTERING;
     device->records.need = RECORD_NEEDED;
-    if (service_is_full(device_service(device))) { // the client can still get its messages
+    if (!needs_record && service_is_full(device_service(device))) { // it still gets its messages
         record_postpone(device);
         admission_welcome(device);
     }
