@@ -1,6 +1,7 @@
 """Ways to see what MQTT clients get, and that they get nothing else, without waiting for a time."""
 
 import itertools
+from collections.abc import Iterator
 
 from harness.mqtt import Connection, Message, Mqtt
 from harness.weir_test import Server
@@ -9,14 +10,19 @@ MARKERS = "marker/"
 marker_numbers = itertools.count()
 
 
-def pending(client: Connection) -> list[Message]:
+def receive_pending(client: Connection) -> Iterator[Message]:
     """The messages that the node has for the client now, which come before a new message."""
     marker = f"{MARKERS}{next(marker_numbers)}"
     client.subscribe(marker)
     client.publish(marker)
-    messages = client.receive_before(marker)
+    while (message := client.receive()).topic != marker:
+        if not message.topic.startswith(MARKERS):
+            yield message
     client.unsubscribe(marker)
-    return [message for message in messages if not message.topic.startswith(MARKERS)]
+
+
+def pending(client: Connection) -> list[Message]:
+    return list(receive_pending(client))
 
 
 def payloads(messages: list[Message]) -> list[str]:

@@ -1,28 +1,31 @@
 #!/usr/bin/env python3
 """MQTT devices move between the nodes of a cluster, through cuts and crashes."""
 
+import contextlib
 import itertools
 
-from devices import meet, payloads, pending, retained, stored
+from devices import meet, payloads, pending, receive_pending, retained, stored
 from harness.cluster import Cluster
 from harness.mqtt import Message, Mqtt, persistent
 from harness.weir_test import expect, expect_equal, main, test, wait_until
 
 TAKEN_OVER = 0x8E
+DISCONNECTED = (AssertionError, EOFError, ConnectionError)  # with DISCONNECT, or without
 
 
 class Device:
     """Announces itself after each CONNECT, and has the will "offline", as Zigbee2MQTT does."""
 
     def __init__(self, node, name):
-        self.name, self.topic = name, f"status/{name}"
+        self.name, self.topic, self.received = name, f"status/{name}", set()
         self.connect(node)
 
     def connect(self, node):
         self.node = node
         will = Message(self.topic, b"offline", retain=True)
         self.client = persistent(node.port, self.name, will=will)
-        self.client.publish(self.topic, "online", retain=True)
+        with contextlib.suppress(*DISCONNECTED):  # which `catch_up` notices
+            self.client.publish(self.topic, "online", retain=True)
 
     def move(self, node):
         """Returns the old connection, of which the old node has not heard anything."""
@@ -30,11 +33,18 @@ class Device:
         self.connect(node)
         return old
 
-    def stay_connected(self):
-        try:
-            self.client.ping()
-        except (AssertionError, EOFError, ConnectionError):  # DISCONNECT, or none
-            self.connect(self.node)
+    def catch_up(self):
+        """Connects again if the node disconnects it, as it does for a will that comes late."""
+
+        def has_caught_up():
+            try:
+                self.received.update(m.payload.decode() for m in receive_pending(self.client))
+            except DISCONNECTED:
+                self.connect(self.node)
+                return False
+            return True
+
+        wait_until(has_caught_up, f"the device {self.name} stays connected", 30)
 
 
 class Observer:
@@ -132,7 +142,7 @@ def expect_online(devices, nodes, observers):
 
     def are_online():
         for device in devices:
-            device.stay_connected()
+            device.catch_up()
         meet(*nodes)
         views = [retained(node, "status/+") for node in nodes] + [o.shown() for o in observers]
         return all(view == online for view in views)
@@ -184,7 +194,7 @@ def devices_roam_through_five_members_in_two_sites(folder):
         for device in devices:
             device.client.subscribe("commands")
         meet(*nodes)
-        sent, got = set(), {device: set() for device in devices}
+        sent = set()
         for turn, is_cut in enumerate((False, True, True, False)):
             if is_cut:
                 cluster.proxy.part(*sites)
@@ -198,13 +208,13 @@ def devices_roam_through_five_members_in_two_sites(folder):
             for device in devices:
                 device.move(nodes[(device.node.number + 1) % 5]).close()
                 expect(device.client.connack.has_session, f"the session of {device.name} is gone")
-                got[device].update(payloads(pending(device.client)))
+                device.catch_up()
             for site in sites if is_cut else [cluster.nodes]:
                 meet(*(cluster[number] for number in site))
         expect_online(devices, nodes, observers)
         for device in devices:
-            got[device].update(payloads(pending(device.client)))
-            expect_equal(got[device], sent, f"the commands of device {device.name}")
+            device.catch_up()
+            expect_equal(device.received, sent, f"the commands of device {device.name}")
 
 
 if __name__ == "__main__":
