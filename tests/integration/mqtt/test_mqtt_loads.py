@@ -165,6 +165,9 @@ def a_full_node_still_delivers_to_its_sessions(folder):
         device.disconnect()
         node.produce("/commands", "queued")
         fill_with_file(node, disk)
+        for options in ({"clean": True}, {"clean": False, "will": Message("will")}):
+            with Connection(node.port) as refused:
+                expect_equal(refused.connect("device", **options).code, 0x88, f"CONNACK: {options}")
         device = persistent(node.port, "device")
         device.subscribe("commands")
         expect_equal(device.receive().payload, b"queued")
