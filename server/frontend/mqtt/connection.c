@@ -339,6 +339,9 @@ static int mqtt_feed(struct frontend *frontend, struct bytes bytes, struct insta
     size_t length = 0;
     bool has_advanced = false;
     bool is_busy = false;
+    if (connection->output.bytes == 0) { // some packets are answered at once
+        connection->sent_at = now;
+    }
     while (rest.length > 0 && !is_ending(connection) && !is_busy) {
         length = measure_packet(connection, rest);
         if (length > rest.length || is_ending(connection)) {
