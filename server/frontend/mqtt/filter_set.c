@@ -200,7 +200,8 @@ static void merge_deinit(struct merge *merge)
 }
 
 // If both sides have subscribed, the filter needs the events that either of them still needs.
-static int merge_both(struct merge *merge, struct mqtt_filter *own,
+// Nobody knows which SUBSCRIBE was the later one, so the higher QoS counts.
+static int merge_both(struct merge *merge, struct mqtt_filter *own, uint8_t options,
                       const struct version_vector *position)
 {
     OWNED_VECTOR done = {0};
@@ -208,7 +209,8 @@ static int merge_both(struct merge *merge, struct mqtt_filter *own,
         return ERR_MEMORY;
     }
     version_vector_cut(&own->start, position);
-    own->dot = merge->new_dot;
+    filter_set_change(merge->set, own, own->options | (options & FILTER_QOS_1),
+                      own->subscription_id, merge->new_dot);
     merge->needs_new_dot = true;
     return 0;
 }
@@ -235,7 +237,7 @@ static int merge_filter(struct merge *merge, const struct record_filter *theirs)
         return ERR_MEMORY;
     }
     if (own && !version_vector_covers(&merge->seen, own->dot)) {
-        return merge_both(merge, own, &position);
+        return merge_both(merge, own, theirs->options, &position);
     }
     if (own) {
         filter_set_remove(set, own);
