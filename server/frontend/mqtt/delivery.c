@@ -5,6 +5,7 @@
 
 #include <stdlib.h>
 
+#include "proto/model/cluster/tick.h"
 #include "server/frontend/mqtt/record_writing.h"
 #include "server/frontend/mqtt/retained.h"
 #include "server/frontend/mqtt/topic_filter.h"
@@ -206,8 +207,8 @@ static bool is_stale(const struct device *device, const struct mqtt_sending *sen
 {
     bool is_transient = !sending->is_queued;
     uint64_t stored_ms;
-    bool is_later = sending->read.id.counter > sending->since_counter;
-    if ((!is_transient && (device_is_persistent(device) || is_later)) ||
+    bool is_recent = tick_of(sending->read.id.counter) + 1 >= tick_of(sending->since_counter);
+    if ((!is_transient && (device_is_persistent(device) || is_recent)) ||
         !member_clocks_translate(device_service(device), sending->read.id.actor,
                                  sending->read.timestamp_ms, &stored_ms)) {
         return false;
