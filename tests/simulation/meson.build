@@ -201,6 +201,9 @@ test(
   timeout: 300,
 )
 
+# This seed cuts a node off for an hour.
+test('devices in a long cut', simulation, args: ['--devices', '--seed', '163'], suite: 'simulation', timeout: 300)
+
 # The checkers can fail. Most changes to the server make seeds stale. A search for a cheap bug is
 # then short and sure to succeed. A search for a costly bug is neither, so it has a time limit.
 foreach part : ['1', '2']
