@@ -175,7 +175,7 @@ static int succeed_connection(struct device *device, const struct session_record
     device->is_casual &= !was_resumable && earlier->will_events == 0;
     if (is_will_due(device, earlier) && !service_is_full(device_service(device))) {
         counter_add(&service_metrics(device_service(device))->mqtt_wills, 1);
-        if (publishing_add_events(&device->publishing, earlier->will, earlier->will_events)) {
+        if (publishing_add_will(device, earlier->will, earlier->will_events)) {
             return ERR_MEMORY;
         }
     }

@@ -103,9 +103,10 @@ struct device {
     bool is_id_assigned;
     bool is_expiry_cut;
     bool is_clean;
-    bool is_bridge;     // as in packet_connect
-    bool is_casual;     // nothing depends on its records, so it does not wait for them
-    bool is_superseded; // a later connection has the session
+    bool is_bridge;          // as in packet_connect
+    bool is_casual;          // nothing depends on its records, so it does not wait for them
+    bool is_superseded;      // a later connection has the session
+    bool has_broken_filters; // a merge has failed, so they must not reach a record
     bool is_administrator;
     enum mqtt_code farewell; // CLOSING; CODE_SUCCESS: none is sent
     char *farewell_text;

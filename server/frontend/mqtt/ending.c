@@ -41,7 +41,7 @@ static void begin_write(struct device *device, uint64_t now_ms)
     }
     if (!device->is_administrator && !login_may_publish(service, &device->login, will)) {
         device->will_events = 0;
-    } else if (publishing_add_events(&device->publishing, will, device->will_events)) {
+    } else if (publishing_add_will(device, will, device->will_events)) {
         give_up(device);
     } else {
         device->is_will_sent = true;
@@ -51,11 +51,14 @@ static void begin_write(struct device *device, uint64_t now_ms)
 void ending_begin(struct device *device)
 {
     struct session *session;
-    if (event_id_is_none(device->records.connection) || device->is_superseded) {
+    bool has_failed_load = !event_id_is_none(device->recovered);
+    if (!has_failed_load &&
+        (event_id_is_none(device->records.connection) || device->is_superseded)) {
         device->state = DEVICE_DONE;
         return;
     }
-    if (broker_open_session(device->broker, device, &session)) {
+    if (has_failed_load || device->has_broken_filters ||
+        broker_open_session(device->broker, device, &session)) {
         give_up(device);
         return;
     }

@@ -77,11 +77,48 @@ bool publishing_is_idle(const struct publishing *publishing)
            publishing->open_count == 0;
 }
 
-int publishing_add_events(struct publishing *publishing, struct bytes events, uint32_t count)
+// Appends the event with the default expiry that applies now.
+static int append_marked_anew(struct service *service, const struct event *event,
+                              struct buffer *out)
 {
-    int err = buffer_append(&publishing->events, events);
-    publishing->events_count += err ? 0 : count;
-    return err;
+    struct transient_mark mark;
+    bool is_transient = transient_mark_init(&mark, service, event->name);
+    struct attribute attributes[ATTRIBUTES_MAX];
+    struct bytes rest = event->attributes;
+    size_t count = 0;
+    size_t kept = 0;
+    int err = attributes_begin(&rest, &count);
+    for (size_t i = 0; i < count && kept < ATTRIBUTES_MAX && err == 0; i++) {
+        struct attribute *attribute = &attributes[kept];
+        err = attributes_next(&rest, attribute);
+        bool is_ttl = err == 0 && attribute_is_ttl(attribute);
+        if (is_ttl && is_transient) {
+            *attribute = mark.attribute;
+        }
+        kept += err == 0 &&
+                (is_transient ||
+                 !(is_ttl || bytes_equal(attribute->key, bytes_of_text(ATTRIBUTE_TRANSIENT))));
+    }
+    __attribute__((cleanup(buffer_deinit))) struct buffer encoded = {0};
+    err = err ? err : attributes_append(&encoded, attributes, kept, (struct event_id){0});
+    return err ? err : event_append(out, event->name, event->data, buffer_bytes(&encoded));
+}
+
+int publishing_add_will(struct device *device, struct bytes events, uint32_t count)
+{
+    struct publishing *publishing = &device->publishing;
+    const size_t length = publishing->events.length;
+    struct event will;
+    event_next_trusted(&events, &will);
+    int err = event_ttl_ms(&will) > 0
+                  ? append_marked_anew(device_service(device), &will, &publishing->events)
+                  : buffer_append(&publishing->events, will.encoded);
+    if (err || buffer_append(&publishing->events, events)) {
+        publishing->events.length = length;
+        return ERR_MEMORY;
+    }
+    publishing->events_count += count;
+    return 0;
 }
 
 // --- Produces ----------------------------------------------------------------------------------

@@ -30,9 +30,8 @@ int publishing_translate(const struct device *device, const struct mqtt_message 
 int publishing_take_publish(struct device *device, const struct packet *packet) MUST_CHECK;
 int publishing_take_pubrel(struct device *device, const struct packet *packet) MUST_CHECK;
 
-// Adds events to the next produce. ERR_MEMORY.
-int publishing_add_events(struct publishing *publishing, struct bytes events,
-                          uint32_t count) MUST_CHECK;
+// Adds a will's events to the next produce. ERR_MEMORY.
+int publishing_add_will(struct device *device, struct bytes events, uint32_t count) MUST_CHECK;
 
 // Submits the next produce, if it has anything and the session takes it.
 void publishing_submit(struct device *device);

@@ -38,7 +38,7 @@ void record_postpone(struct device *device)
 bool record_is_due(struct device *device, struct instant now)
 {
     const struct records *records = &device->records;
-    if (!records->is_kept || device->is_superseded) {
+    if (!records->is_kept || device->is_superseded || device->has_broken_filters) {
         return false;
     }
     if (records->need == RECORD_NEEDED) {

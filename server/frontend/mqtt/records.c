@@ -242,7 +242,7 @@ static void merge_late(struct device *device, const struct session_record *recor
     outcome = outcome ? outcome : merge_record(device, record);
     device->delivery.has_late_starts = true;
     if (outcome < 0) {
-        device->is_superseded = true; // its filters must not reach a record
+        device->has_broken_filters = true;
         device_close_for_memory(device);
     } else if (outcome == FILTER_SET_MERGED) {
         subscribing_check_rights(device);

@@ -148,6 +148,19 @@ def a_will_is_published_unless_the_client_says_goodbye(folder):
 
 
 @test
+def a_will_of_qos_0_obeys_a_policy_that_is_set_while_its_client_is_connected(folder):
+    node = Server(folder)
+    watcher = watch_status(node)
+    devices = [Mqtt(node.port, will=Message(f"status/{n}", b"offline", 0)) for n in ("a", "b")]
+    node.weir("retention", "set", "/status/a", "--age", "30d", "--yes")
+    for device in devices:
+        device.close()
+        watcher.receive()
+    lives = [event.get("ttl_ms") for event in node.events("-n", "/status/*")]
+    expect_equal(lives, [None, DAY * 1000], "the times to live")
+
+
+@test
 def a_goodbye_counts_although_the_client_does_not_wait_for_the_end(folder):
     node = Server(folder, "--io-threads", "4")
     for _ in range(8):
