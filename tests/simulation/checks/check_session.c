@@ -66,7 +66,7 @@ void session_view_connect(struct session_view *view, unsigned machine, bool is_c
     view->connection++;
     view->machine = machine;
     view->is_lasting = is_lasting;
-    view->has_values = 0;
+    view->has_values = view->followed = 0;
     for (unsigned i = 0; i < DEVICE_FILTERS_COUNT; i++) {
         if (is_lasting && view->has_strayed) {
             view->filters[i].absent_ns = INT64_MAX;
@@ -110,6 +110,7 @@ void session_view_unsubscribe(struct session_view *view, unsigned filter)
 {
     assert(filter < DEVICE_FILTERS_COUNT);
     note_absent(view, filter);
+    view->followed &= ~DEVICE_FILTERS[filter].topics;
 }
 
 // --- Deliveries --------------------------------------------------------------------------------
@@ -210,6 +211,7 @@ void session_view_receive(struct session_view *view, const struct control_messag
     if (number == NO_MESSAGE || view->book->messages[number].is_retained) {
         view->values[topic] = number;
         view->has_values |= 1U << topic;
+        view->followed |= 1U << topic;
     }
 }
 
@@ -256,7 +258,7 @@ static bool find_stale_value(struct session_view *view, struct reason *why_out)
     for (unsigned i = 0; i < DEVICE_FILTERS_COUNT; i++) {
         const struct filter_view *filter = &view->filters[i];
         if (filter->is_confirmed || filter->is_owed) {
-            topics |= DEVICE_FILTERS[i].topics & (filter->has_retained ? ~0U : view->has_values);
+            topics |= DEVICE_FILTERS[i].topics & (filter->has_retained ? ~0U : view->followed);
         }
     }
     for (uint8_t topic = 0; topic < TOPICS_COUNT; topic++) {

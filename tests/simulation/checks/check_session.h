@@ -37,6 +37,7 @@ struct session_view {
     // The last message of each topic that came on this connection and was published as retained.
     uint32_t values[TOPICS_COUNT];
     uint32_t has_values; // a bit for each topic
+    uint32_t followed;   // the same, unless an UNSUBACK for the topic has come since
 };
 
 void session_view_deinit(struct session_view *view);
