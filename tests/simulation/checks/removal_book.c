@@ -608,7 +608,8 @@ void removal_book_check_holes(const struct machine *machine, const struct histor
             dots_check_swept(machine, &machine->world->removals.removals[event->removal]);
         }
         if (history_may_be_superseded(&machine->world->history, strand, known->event_first + i) ||
-            is_replaced_by_rescue(&machine->world->removals, actor, event)) {
+            is_replaced_by_rescue(&machine->world->removals, actor, event) ||
+            removal_has_outlived_name(&machine->world->removals, event)) {
             world_note(machine->world, event->kind == KIND_REMOVAL ? RARE_REMOVAL_SWEPT
                                        : event->kind == KIND_TIMER ? RARE_TIMER_SWEPT
                                        : event->kind == KIND_CANCEL || event->kind == KIND_FIRED

@@ -174,6 +174,10 @@ bool policy_must_be_known(const struct machine *writer, const struct known_polic
 // Whether it can have been the newest version that the writer knew then.
 bool policy_can_be_in_force(const struct machine *writer, const struct known_policy *known);
 
+// Whether the event is a removal in MQTT's folders that nobody needs any more. A removal that
+// covers it has taken an expired event, and has reached every member.
+bool removal_has_outlived_name(const struct removal_book *book, const struct history_event *event);
+
 // Checks a new removal against the requests, policies and clocks, before its events are marked.
 void removal_check_cause(const struct removal_book *book, const struct machine *writer,
                          const struct known_removal *known);

@@ -416,6 +416,50 @@ static bool has_cause_by_fast_clock(struct judging judging, struct event_id id,
     return true;
 }
 
+// A clock that was ahead is judged when the removal is written.
+static bool takes_expired(const struct world *world, const struct known_removal *known)
+{
+    uint64_t now_ms = world->options.clock_jumps ? UINT64_MAX : true_time_ms(world);
+    for (uint16_t actor = 1; actor < world->history.strands_count; actor++) {
+        const struct history_strand *strand = world->history.strands[actor];
+        for (uint32_t i = 0; strand && i < strand->events_count; i++) {
+            const struct history_event *event = &strand->events[i];
+            if ((event->kind == KIND_RECORD || event->kind == KIND_RETAINED) &&
+                event->due_ms != 0 && event->due_ms <= now_ms &&
+                known_removal_takes(known, actor, event)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static bool has_reached_all(const struct world *world, const struct known_removal *known)
+{
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        const struct machine *machine = world->machines[i];
+        if (known->came_ns[i] == 0 && machine->replaced_ns == 0 && !machine->is_leaving) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool removal_has_outlived_name(const struct removal_book *book, const struct history_event *event)
+{
+    for (uint32_t i = event->removal; event->kind == KIND_REMOVAL && i < book->removals_count;
+         i++) {
+        const struct known_removal *swept = &book->removals[event->removal];
+        const struct known_removal *last = &book->removals[i];
+        if (last->pattern == swept->pattern && last->removal.names.is_exact &&
+            removal_covers(&last->removal, &swept->removal) && has_reached_all(book->world, last) &&
+            takes_expired(book->world, last)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void judge_strand(const struct judging *judging, const struct history_strand *strand,
                          uint16_t actor)
 {
