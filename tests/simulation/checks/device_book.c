@@ -199,17 +199,15 @@ static void check_lifetime(const struct device_book *book, struct event_id id,
     }
 }
 
-// Only another node's record tells a node of an open packet id.
+// A node that lacks a link to any member does not trust another node's open packet ids. The device
+// may have reused one at that member, and a repeat is better than a loss.
 static bool may_lack_receipt(const struct device_book *book, const struct device_message *message,
                              const struct machine *writer)
 {
     struct world *world = book->world;
     const struct history_produce *earlier =
         &world->history.produces[book->stored[message->last_stored].produce];
-    if (earlier->machine != writer->index) {
-        return !health_is_pair_sound(world, earlier->machine, writer->index, message->sent_ns);
-    }
-    return writer->disk_life != earlier->disk_life ||
+    return (earlier->machine == writer->index && writer->disk_life != earlier->disk_life) ||
            (book->moves[message->device] != message->moves &&
             !health_are_all_sound(world, writer->index, message->sent_ns));
 }
