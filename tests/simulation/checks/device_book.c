@@ -84,7 +84,8 @@ static const struct stored_message *find_acknowledged(const struct device_book *
     return &book->stored[book->messages[number].last_stored];
 }
 
-// MQTT does not tell the number of copies. Without faults, it must be two.
+// MQTT does not tell the number of copies. Without faults, it must be two. A node that fails to
+// read the events for its peer sends them later.
 static void acknowledge(struct device_book *book, uint32_t number, unsigned machine)
 {
     struct world *world = book->world;
@@ -93,6 +94,7 @@ static void acknowledge(struct device_book *book, uint32_t number, unsigned mach
     const struct history_strand *strand = world->history.strands[stored->id.actor];
     uint32_t index = history_event_above(strand, stored->id.counter - 1);
     bool is_sound = world->machines_count > 1 &&
+                    !world->machines[produce->machine]->has_failed_read &&
                     health_are_all_sound(world, machine, book->messages[number].sent_ns);
     if (is_sound && history_chunk_of(strand, index)->machines < 2) {
         world_violation(world, "copies",

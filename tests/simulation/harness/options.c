@@ -516,6 +516,7 @@ static void choose_devices(struct options *options, uint64_t seed, unsigned node
         .seed = seed,
         .nodes = nodes > 0 ? nodes : own,
         .devices = true,
+        .vanishing = true,
         .forgets = true,
         .faults_ms = 15000,
         .steady_ms = 1000,
