@@ -19,6 +19,7 @@ enum {
     RANGES_MAX = 16384,
     CHUNK_LIST_BYTES_MAX = CHUNK_EVENTS_MAX * (DETAIL_HEAD_LENGTH + NAMESPACE_BYTES_MAX),
     SLOTS_TRIED = 8,
+    TRANSIENT_FOLDERS_MAX = 16,
     SUMMARY_LISTS = 64, // on average, a folder tries a summary at least once in so many lists
 };
 
@@ -102,12 +103,49 @@ static int folder_set_names(struct expired_folder *folder, struct bytes name)
     return err;
 }
 
+static bool is_ordinary_transient(const struct expired_folder *folder)
+{
+    return folder->removal.is_transient && !namespace_is_system(folder->removal.names.text);
+}
+
+// Topics such as DEVICE/temp have very many top folders, so they share one removal of all names.
+// A few folders keep their own, because that one also drops the cached reads of other names.
+static bool has_many_transient_folders(const struct expired *expired)
+{
+    unsigned count = 0;
+    for (uint32_t i = 0; i < expired->count; i++) {
+        count += is_ordinary_transient(&expired->folders[i]);
+    }
+    return count >= TRANSIENT_FOLDERS_MAX;
+}
+
+// The folders that it replaces become empty. Exact positions stay apart, to keep within RANGES_MAX.
+static int folder_take_all_transient(struct expired *expired, struct expired_folder *folder)
+{
+    struct removal *all = &folder->removal;
+    struct reason ignored;
+    all->names = (struct filter_entry){.text = bytes_of_text("**")};
+    int err = filter_entry_compile(&all->names, &folder->glob, &ignored);
+    for (uint32_t i = 0; err == 0 && expired->misdatings.count == 0 && i < expired->count; i++) {
+        struct expired_folder *other = &expired->folders[i];
+        if (is_ordinary_transient(other)) {
+            all->due_ms = other->removal.due_ms > all->due_ms ? other->removal.due_ms : all->due_ms;
+            err = removal_raise_bound(&other->removal, &all->position.vector);
+            folder_deinit(other);
+        }
+    }
+    return err;
+}
+
 static int folder_init(struct due_walk *walk, struct expired_folder *folder, struct bytes name,
                        bool is_transient)
 {
+    struct expired *expired = walk->read->expired.results;
     folder->removal.due_ms = walk->read->expired.time_ms;
     folder->removal.is_transient = is_transient;
-    int err = folder_set_names(folder, name);
+    int err = is_transient && !namespace_is_system(name) && has_many_transient_folders(expired)
+                  ? folder_take_all_transient(expired, folder)
+                  : folder_set_names(folder, name);
     if (err == 0 && folder->glob && !is_transient) {
         err = details_begin(&folder->list, DETAILS_COMPLETE | DETAILS_NAMED);
     }

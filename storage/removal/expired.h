@@ -18,7 +18,7 @@ enum {
 // The removal names a top folder, such as `/logins/**`, or one namespace that no such pattern
 // matches. That of a folder takes exactly the events that were found, and lists their namespaces.
 // If the list gets too long, it takes all due events up to the newest one instead. Transient events
-// have removals of their own, which need no list.
+// have removals of their own, which need no list; those of many folders share one that names `**`.
 struct expired_folder {
     struct removal removal; // its name points into `text`, and its details into `list`
     struct buffer text;

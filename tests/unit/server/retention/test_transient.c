@@ -1,6 +1,8 @@
 // Transient events: which get a mark, that their expiry is silent, and that they give way when a
 // disk fills. Also the members' clocks, as the loops see them.
 
+#include <stdio.h>
+
 #include "server/session/member_clocks.h"
 #include "server/session/produce/transient.h"
 #include "server/session/service_state.h"
@@ -221,6 +223,36 @@ START_TEST(a_trickle_gets_few_removals_and_they_do_not_pile_up)
 }
 END_TEST
 
+START_TEST(many_top_folders_share_one_removal_that_takes_nothing_else)
+{
+    static const char *const PARTS[][2] = {{"/d", "/t"}, {"/.d", "/.t"}, {"/top", ""}};
+    enum { NAMES = 300, TURNS = 2 };
+    keeper_cluster_open(1);
+    cluster.sweeps = _i;
+    produce(0, "/d0/marked", 1, 0, true);
+    produce(0, "/d0/later", 1, HOUR_MS, true);
+    produce(0, "/d0/explicit", 1, 2 * HOUR_MS, false);
+    produce(0, "/d0/told", 1, 60000, false);
+    for (unsigned i = 0; i < TURNS * NAMES; i++) {
+        char name[32];
+        snprintf(name, sizeof name, "%s%u%s", PARTS[i % 3][0], i % NAMES, PARTS[i % 3][1]);
+        produce(0, name, 1, 60000, true);
+    }
+    skip_ms(HOUR_MS / 2);
+    cluster_pass_ms(&cluster, LATE_MS);
+    ck_assert_uint_eq(count_of(0, "**"), 3);
+    ck_assert_uint_eq(expired_count(0), TURNS * NAMES);
+    ck_assert_uint_eq(removals_of(0), 2);
+    cluster_node_close(&cluster, 0);
+    keeper_node_open(0);
+    cluster_pass_ms(&cluster, 3000);
+    ck_assert_uint_eq(count_of(0, "**"), 3);
+    expect_troubles(0, "/d0/told", 1);
+    expect_troubles(0, "/d3/t", 0);
+    keeper_cluster_close();
+}
+END_TEST
+
 // Each second also brings a promise and its record.
 START_TEST(a_lone_node_commits_a_trickle_and_its_removals_five_times_a_second)
 {
@@ -376,6 +408,7 @@ int main(void)
     suite_add(suite, an_explicit_time_to_live_or_an_erasure_beside_them_is_told);
     suite_add(suite, a_member_that_gets_only_holes_tells_no_reader);
     suite_add(suite, a_trickle_gets_few_removals_and_they_do_not_pile_up);
+    suite_add_loop(suite, many_top_folders_share_one_removal_that_takes_nothing_else, 0, 2);
     suite_add(suite, a_lone_node_commits_a_trickle_and_its_removals_five_times_a_second);
     suite_add(suite, below_format_5_they_are_ordinary_events);
     suite_add(suite, new_data_on_a_tight_disk_evicts_the_oldest_and_nothing_else);
