@@ -64,6 +64,23 @@ static enum duty_outcome finish_pass(struct retention *retention, int err)
     return DUTY_DONE;
 }
 
+static void note_eviction(struct transient_watch *watch, const struct expiry_pass *pass)
+{
+    bool has_seen_all = event_id_is_none(watch->searched) ||
+                        version_vector_covers(&pass->reading.read.upper, watch->searched);
+    watch->is_exhausted = has_seen_all && pass->expired.transient_count == 0;
+}
+
+// A search that finds nothing reads every chunk that is due within two days.
+static bool should_evict(struct transient_watch *watch, struct store *store)
+{
+    if (watch->bytes_to_evict > 0 && watch->is_exhausted &&
+        event_id_compare(watch->searched, store_last_transient(store)) == 0) {
+        watch->bytes_to_evict = 0;
+    }
+    return watch->bytes_to_evict > 0;
+}
+
 // If the last write of the pass fails, the keeper calls expiry_end_pass, which undoes this.
 static enum duty_outcome complete_pass(struct retention *retention)
 {
@@ -73,6 +90,9 @@ static enum duty_outcome complete_pass(struct retention *retention)
     counter_add(&retention->service->counters->metrics.mqtt_expired, expired->transient_count);
     retention->expiry.is_flooded =
         expired->transient_count + expired->put_off_count > TRICKLE_EVENTS_MAX;
+    if (expired->early_bytes > 0) {
+        note_eviction(&retention->transient, retention->expiry.pass);
+    }
     enum duty_outcome outcome = finish_pass(retention, 0);
     retention->expiry.resume_ms = resume_ms;
     return outcome;
@@ -97,6 +117,8 @@ static void choose_transient(struct retention *retention, uint64_t now_ms, struc
     if (expired->early_bytes > 0) {
         expired->transient_ms = now_ms + 2 * TRANSIENT_TTL_MS_MAX;
         expired->from_ms = 0;
+        retention->transient.is_exhausted = false;
+        retention->transient.searched = store_last_transient(retention->service->node->store);
     } else if (node_has_transient(retention->service->node)) {
         expired->transient_ms =
             now_ms - (retention->expiry.is_flooded ? 0 : now_ms % TRANSIENT_INTERVAL_MS);
@@ -118,7 +140,7 @@ static enum duty_outcome read_on(struct retention *retention)
 static enum duty_outcome begin_pass(struct retention *retention)
 {
     struct service *service = retention->service;
-    bool evicts = retention->transient.bytes_to_evict > 0;
+    bool evicts = should_evict(&retention->transient, service->node->store);
     if (!expiry_is_wanted(retention) ||
         !(evicts || instant_reached(retention->expiry.next, service->now))) {
         return DUTY_DONE;

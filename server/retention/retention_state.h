@@ -126,10 +126,12 @@ struct transient_watch {
     uint64_t policies_serial; // when the loops last got the patterns
     uint32_t policies_count;
     struct instant next_look;
-    bool is_low;             // this node's free space
-    bool is_evicting;        // a pass has evicted some since the space became low
-    uint64_t evicted_at;     // pacer_written_bytes when transient events last went early
-    uint64_t bytes_to_evict; // by the next pass of the expiry, which sets it to 0
+    bool is_low;              // this node's free space
+    bool is_evicting;         // a pass has evicted some since the space became low
+    uint64_t evicted_at;      // pacer_written_bytes when transient events last went early
+    uint64_t bytes_to_evict;  // by the next pass of the expiry, which sets it to 0
+    bool is_exhausted;        // the last eviction has searched all events, and found none
+    struct event_id searched; // store_last_transient when that eviction began
 };
 
 // Slows the producers while retention is behind (pacer.c). Bytes are as in pacer_written_bytes.

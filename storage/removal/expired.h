@@ -74,6 +74,10 @@ static inline bool expired_is_full(const struct expired *expired)
 // Releases the folders, and keeps the place of the walk.
 void expired_clear(struct expired *expired);
 
+// Returns the id of the chunk that was stored last among those that may hold transient events, or
+// the none id if there was none since the store was opened. Any thread.
+struct event_id store_last_transient(struct store *store);
+
 // For READ_EXPIRED: fills the folder's summary if the actor's removals of that folder have grown
 // too large. The read must have found every event inside `upper` that was due before `found_ms`.
 // ERR_*.

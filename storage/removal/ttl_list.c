@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/model/removal/ttl.h"
+#include "storage/removal/expired.h"
 #include "storage/store_state.h"
 
 static uint64_t earlier_ms(uint64_t a_ms, uint64_t b_ms)
@@ -15,7 +16,7 @@ static uint64_t earlier_ms(uint64_t a_ms, uint64_t b_ms)
 
 struct ttl_list *ttl_list_new(void)
 {
-    struct ttl_list *list = malloc(sizeof *list);
+    struct ttl_list *list = calloc(1, sizeof *list);
     if (list == NULL) {
         return NULL;
     }
@@ -92,6 +93,9 @@ int ttl_list_add(struct ttl_list *list, struct disk_batch *batch, const struct c
         if (entry.time_ms != UINT64_MAX) {
             due_list_put(batch, DUE_TTL, entry);
             list->batch_ms = earlier_ms(list->batch_ms, entry.time_ms);
+            if (memmem(body.data, body.length, ATTRIBUTE_TRANSIENT, strlen(ATTRIBUTE_TRANSIENT))) {
+                list->batch_transient = entry.chunk;
+            }
         }
     }
     buffer_deinit(&scratch);
@@ -105,6 +109,7 @@ void ttl_list_note_write(struct ttl_list *list)
     }
     pthread_mutex_lock(&list->lock);
     list->added_ms = earlier_ms(list->added_ms, list->batch_ms);
+    list->transient = list->batch_transient;
     atomic_store(&list->floor_ms, earlier_ms(atomic_load(&list->floor_ms), list->batch_ms));
     pthread_mutex_unlock(&list->lock);
     list->batch_ms = UINT64_MAX;
@@ -132,4 +137,12 @@ int ttl_list_move(struct disk_batch *batch, const struct chunk_header *header, s
 uint64_t store_next_due_ms(struct store *store)
 {
     return ttl_list_start(store->ttl).time_ms;
+}
+
+struct event_id store_last_transient(struct store *store)
+{
+    pthread_mutex_lock(&store->ttl->lock);
+    const struct event_id chunk = store->ttl->transient;
+    pthread_mutex_unlock(&store->ttl->lock);
+    return chunk;
 }

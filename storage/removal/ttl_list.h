@@ -11,10 +11,12 @@
 
 // Walks begin at `floor_ms`, so that they do not pass the tombstones of all earlier entries.
 struct ttl_list {
-    pthread_mutex_t lock;          // for changes of the next two fields
-    atomic_uint_fast64_t floor_ms; // no entry is earlier; UINT64_MAX if the list is empty
-    uint64_t added_ms;             // the earliest entry written since the last refresh began
-    uint64_t batch_ms;             // the earliest entry in the commit's batch
+    pthread_mutex_t lock;            // for changes of the next three fields
+    atomic_uint_fast64_t floor_ms;   // no entry is earlier; UINT64_MAX if the list is empty
+    uint64_t added_ms;               // the earliest entry written since the last refresh began
+    struct event_id transient;       // see store_last_transient
+    uint64_t batch_ms;               // the earliest entry in the commit's batch
+    struct event_id batch_transient; // `transient` once that batch is written
 };
 
 struct ttl_list *ttl_list_new(void); // NULL: no memory

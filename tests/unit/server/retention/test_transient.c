@@ -333,6 +333,39 @@ START_TEST(new_data_on_a_tight_disk_evicts_the_oldest_and_nothing_else)
 }
 END_TEST
 
+// Returns the read steps of a full node while ordinary events expire. Each has its own removal.
+static uint64_t steps_of_full_node(uint64_t waiting_ttl_ms)
+{
+    enum { WAITING_CHUNKS = 600, EXPIRING = 20 };
+    keeper_cluster_open(1);
+    for (unsigned i = 0; i < WAITING_CHUNKS; i++) {
+        produce(0, "/a/waiting", 1, waiting_ttl_ms, false);
+    }
+    for (unsigned i = 0; i < EXPIRING; i++) {
+        produce(0, "/b/1", 1, 5000 + 1000 * i, false);
+    }
+    set_free(0, 0.5);
+    uint64_t before = cluster.nodes[0].read_steps;
+    cluster_pass_ms(&cluster, 5000 + 1000 * EXPIRING);
+    uint64_t steps = cluster.nodes[0].read_steps - before;
+    ck_assert_uint_eq(count_of(0, "**"), WAITING_CHUNKS);
+
+    set_free(0, 2.5);
+    produce(0, "/c/1", RESERVE / DATA_BYTES / 4, DAY_MS, true);
+    cluster_pass_ms(&cluster, 5000);
+    ck_assert_uint_eq(count_of(0, "**"), WAITING_CHUNKS);
+    keeper_cluster_close();
+    return steps;
+}
+
+// An eviction does not look as far as three days. One search of these chunks takes three steps.
+START_TEST(an_eviction_that_found_nothing_is_repeated_only_for_new_transient_events)
+{
+    uint64_t steps_without_search = steps_of_full_node(3 * DAY_MS);
+    ck_assert_uint_le(steps_of_full_node(DAY_MS), steps_without_search + 3);
+}
+END_TEST
+
 // --- Clocks --------------------------------------------------------------------------------------
 
 static uint16_t actor_of(unsigned index)
@@ -412,6 +445,7 @@ int main(void)
     suite_add(suite, a_lone_node_commits_a_trickle_and_its_removals_five_times_a_second);
     suite_add(suite, below_format_5_they_are_ordinary_events);
     suite_add(suite, new_data_on_a_tight_disk_evicts_the_oldest_and_nothing_else);
+    suite_add(suite, an_eviction_that_found_nothing_is_repeated_only_for_new_transient_events);
     suite_add(suite, a_member_s_clock_is_followed_and_outlasts_its_link);
     suite_add(suite, a_late_reading_makes_no_event_look_older);
     suite_add(suite, a_full_table_forgets_the_member_that_came_first);
