@@ -126,26 +126,41 @@ static struct slab_source *slabs_for(struct session *session,
     return is_deep && !may_wait ? &session->numbered_slabs : NULL;
 }
 
-static void submit_produce(struct session *session, uint64_t id,
-                           const struct request_numbered *numbered)
+// May point the request at changed events, which it writes to `unmarked`.
+static enum wire_error check_produce(struct session *session, struct request_numbered *numbered,
+                                     struct buffer *unmarked, struct produce_draft *draft,
+                                     struct reason *reason)
+{
+    struct service *service = session->service;
+    struct produce_input input = {
+        .events = numbered->events,
+        .count = numbered->events_count,
+        .steps = numbered->steps,
+        .data_bytes_max = service->node->data_bytes_max,
+        .rights = session->rights,
+    };
+    if (!steps_are_transaction(input.steps)) {
+        return produce_check_numbered(service, &input, &numbered->conditions, draft, reason);
+    }
+    enum wire_error error =
+        transaction_check(service, &input, &numbered->conditions, draft, reason);
+    if (error || !draft->must_unmark) {
+        return error;
+    }
+    error = produce_unmark_copies(service, &input, unmarked, reason);
+    numbered->events = input.events;
+    return error ? error : transaction_check(service, &input, &numbered->conditions, draft, reason);
+}
+
+static void submit_produce(struct session *session, uint64_t id, struct request_numbered *numbered)
 {
     if (!produce_is_allowed_numbered(session, id) || !can_reach_leader(session, id, false)) {
         return;
     }
-    const struct produce_input input = {
-        .events = numbered->events,
-        .count = numbered->events_count,
-        .steps = numbered->steps,
-        .data_bytes_max = session->service->node->data_bytes_max,
-        .rights = session->rights,
-    };
+    __attribute__((cleanup(buffer_deinit))) struct buffer unmarked = {0};
     struct produce_draft draft = {0};
     struct reason reason;
-    enum wire_error error =
-        steps_are_transaction(input.steps)
-            ? transaction_check(session->service, &input, &numbered->conditions, &draft, &reason)
-            : produce_check_numbered(session->service, &input, &numbered->conditions, &draft,
-                                     &reason);
+    enum wire_error error = check_produce(session, numbered, &unmarked, &draft, &reason);
     if (error == WIRE_DENIED && !numbered->is_audited) {
         audit_trims(session, numbered->steps, (struct bytes){0}, error, reason.text);
     }
@@ -181,7 +196,8 @@ void numbered_submit(struct session *session, const struct request *request)
     if (request->kind == REQUEST_BARRIER) {
         submit_barrier(session, request->id);
     } else {
-        submit_produce(session, request->id, &request->numbered);
+        struct request_numbered numbered = request->numbered;
+        submit_produce(session, request->id, &numbered);
     }
 }
 

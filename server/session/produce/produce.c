@@ -221,12 +221,12 @@ void produce_submit(struct session *session, const struct request *request)
     if (!cluster_allows(session, request)) {
         return;
     }
-    const struct produce_input input = {
+    struct produce_input input = {
         .events = request->produce.events,
         .count = request->produce.events_count,
         .data_bytes_max = service->node->data_bytes_max,
         .rights = session->rights,
-        .are_plain = true,
+        .are_plain = request->produce.local_key.length == 0,
         .is_of_mqtt = session->protocol == PROTOCOL_MQTT && request->produce.local_key.length == 0,
     };
     struct produce_draft draft;
@@ -238,6 +238,10 @@ void produce_submit(struct session *session, const struct request *request)
                        : produce_check(service, &input, &draft, &reason);
     if (error == WIRE_INVALID_NAMESPACE && key.length == 0 && produce_is_import_record(&input)) {
         error = import_record_check(session, &input, &record, &draft, &reason);
+    }
+    if (!error && draft.must_unmark) {
+        error = produce_unmark_copies(service, &input, &record, &reason);
+        error = error ? error : produce_check(service, &input, &draft, &reason);
     }
     if (error) {
         buffer_deinit(&record);

@@ -12,6 +12,7 @@
 #include "proto/model/numbered/step.h"
 #include "proto/model/removal/ttl.h"
 #include "server/session/node.h"
+#include "server/session/produce/transient.h"
 #include "server/session/service_state.h"
 #include "storage/numbered_names.h"
 
@@ -78,7 +79,7 @@ int produce_check_ttl(const struct rights *rights, const struct event *event, st
 }
 
 // Whether a link or an import has copied the event. Any producer can claim that, but gains no more
-// than over MQTT: its own event expires, and no reader is stopped.
+// than over MQTT: its own event expires unless a policy keeps it, and no reader is stopped.
 static bool is_copy(const struct event *event)
 {
     struct bytes rest = event->attributes;
@@ -94,18 +95,69 @@ static bool is_copy(const struct event *event)
     return false;
 }
 
+static bool has_policy(struct service *service, struct bytes name)
+{
+    struct transient_mark unused;
+    return !transient_mark_init(&unused, service, name);
+}
+
 // Returns an error, with a reason, if the event has a time to live that the token may not give.
-static int note_ttl(const struct service *service, const struct produce_input *input,
+static int note_ttl(struct service *service, const struct produce_input *input,
                     const struct event *event, struct produce_draft *draft, struct reason *reason)
 {
     if (event_ttl_ms(event) == 0) {
         return 0;
     }
     draft->has_ttl = true;
-    bool needs_no_right = !input->rights || input->is_of_mqtt ||
-                          (input->are_plain && node_has_transient(service->node) &&
-                           event_is_transient(event) && is_copy(event));
-    return needs_no_right ? 0 : produce_check_ttl(input->rights, event, reason);
+    if (!input->rights || input->is_of_mqtt) {
+        return 0;
+    }
+    if (input->are_plain && node_has_transient(service->node) && event_is_transient(event) &&
+        is_copy(event)) {
+        draft->must_unmark |= !rights_cover_name(&input->rights->trim, event->name) &&
+                              has_policy(service, event->name);
+        return 0;
+    }
+    return produce_check_ttl(input->rights, event, reason);
+}
+
+// Appends a valid event without its time to live and its transient mark. ERR_MEMORY.
+static int append_unmarked(struct buffer *out, const struct event *event)
+{
+    __attribute__((cleanup(buffer_deinit))) struct buffer encoded = {0};
+    struct attribute kept[ATTRIBUTES_MAX];
+    struct bytes rest = event->attributes;
+    size_t kept_count = 0;
+    size_t count = 0;
+    int err = attributes_begin(&rest, &count);
+    assert(err == 0 && count <= ATTRIBUTES_MAX);
+    for (size_t i = 0; i < count && attributes_next(&rest, &kept[kept_count]) == 0; i++) {
+        const struct attribute *attribute = &kept[kept_count];
+        kept_count += !attribute_is_ttl(attribute) &&
+                      !bytes_equal(attribute->key, bytes_of_text(ATTRIBUTE_TRANSIENT)) &&
+                      !bytes_equal(attribute->key, bytes_of_text(ATTRIBUTE_PARENT));
+    }
+    err = attributes_append(&encoded, kept, kept_count, event_parent(event));
+    return err ? err : event_append(out, event->name, event->data, buffer_bytes(&encoded));
+}
+
+enum wire_error produce_unmark_copies(struct service *service, struct produce_input *input,
+                                      struct buffer *out, struct reason *reason)
+{
+    assert(input->rights && out->length == 0);
+    for (struct bytes rest = input->events; rest.length > 0;) {
+        struct event event;
+        event_next_trusted(&rest, &event);
+        bool must_last = event_is_transient(&event) &&
+                         !rights_cover_name(&input->rights->trim, event.name) &&
+                         has_policy(service, event.name);
+        if (must_last ? append_unmarked(out, &event) : buffer_append(out, event.encoded)) {
+            reason_set(reason, 0, "out of memory: nothing was stored");
+            return WIRE_BUSY;
+        }
+    }
+    input->events = buffer_bytes(out);
+    return 0;
 }
 
 // Validates an event of MQTT's folders as if it had an ordinary name.

@@ -16,6 +16,7 @@ struct produce_draft {
     bool has_orphans;    // parents that cannot be awaited
     bool has_ttl;        // some events have a time to live
     bool has_mqtt;       // some events are in the folders of MQTT
+    bool must_unmark;    // the events may be stored only after produce_unmark_copies
     bool may_be_mixed;   // some namespaces may have numbered events
     bool is_system;      // the event is an import record
     struct bytes name;   // of a numbered produce or a transaction: of its first event, if any
@@ -32,7 +33,7 @@ struct produce_input {
     uint64_t data_bytes_max;
     const struct rights *rights; // NULL: all
     bool is_of_mqtt; // it may use the folders of MQTT, and needs no right for a time to live
-    bool are_plain;  // neither numbered nor timers, so transient copies need no such right either
+    bool are_plain;  // not numbered, keyed or timers, so transient copies need no such right either
 };
 
 // Checks the limits, every event and the rights, and cuts the events into runs. Returns 0, or the
@@ -53,6 +54,12 @@ enum wire_error produce_check_local(struct service *service, const struct produc
                                     struct bytes key, struct buffer *out,
                                     struct produce_draft *draft_out,
                                     struct reason *reason) MUST_CHECK;
+
+// A token without the right to trim may store transient copies, but they must not expire where a
+// policy matches their name. Writes the checked events to the empty `out`, with such copies as
+// lasting events, and points the input at them. The caller checks it again. Returns 0 or WIRE_BUSY.
+enum wire_error produce_unmark_copies(struct service *service, struct produce_input *input,
+                                      struct buffer *out, struct reason *reason) MUST_CHECK;
 
 // Returns ERR_INVALID, with a reason, if the event has a time to live and the rights lack the right
 // to trim it. `rights` may be NULL.

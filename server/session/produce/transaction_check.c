@@ -100,13 +100,13 @@ static enum wire_error take_events(struct parts_check *check, const struct step 
                        is_timer ? "request or part" : "part");
             return WIRE_INVALID_ARGUMENT;
         }
-        if (part->kind != PART_PLAIN && produce_check_ttl(check->input->rights, &event, &room)) {
+        bool is_plain = part->kind == PART_PLAIN && !(is_first && check->has_key);
+        if (!is_plain && produce_check_ttl(check->input->rights, &event, &room)) {
             reason_set(why, 0, "event %u: %s", i + 1, room.text);
             return WIRE_DENIED;
         }
         check->timers_count += is_timer;
-        bool needs_room = part->kind != PART_PLAIN || (is_first && check->has_key);
-        if (needs_room && event.attributes.length > 0 &&
+        if (!is_plain && event.attributes.length > 0 &&
             (is_timer ? timer_check(&event, &room) : event_check_room(&event, &room))) {
             reason_set(why, 0, "event %u: %s", i + 1, room.text);
             return WIRE_TOO_LARGE;

@@ -60,9 +60,8 @@ def followers_that_were_away_go_on_without_a_word(folder: str) -> None:
     expect_equal(site.status()["alarms"], [])
 
 
-@test
-def copies_expire_as_silently_and_need_no_right_to_trim(folder: str) -> None:
-    site, hub = start(folder, "site"), start(folder, "hub")
+def copy_without_right_to_trim(folder: str, site: Server, hub: Server) -> dict[str, str]:
+    """Imports and links one transient event. Returns the environment of the token."""
     rights = ("--produce", "**", "--consume", "**", "--link", "shop")
     token = hub.weir("access", "add", "shop", *rights).stdout.strip()
     token_file = pathlib.Path(folder, "token")
@@ -74,6 +73,28 @@ def copies_expire_as_silently_and_need_no_right_to_trim(folder: str) -> None:
     hub.weir("import", "-", stdin=site.weir("export", "-").stdout, env=user)
     link(site, hub, *SALES, "--remote-token-file", str(token_file))
     wait_for(hub, "/shop/**", ["long"], env=user)
+    return user
+
+
+@test
+def copies_into_names_with_a_policy_lose_their_expiry(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    for pattern in ("/sales/**", "/shop/**"):
+        hub.weir("retention", "set", pattern, "--age", "365d", "--yes")
+    user = copy_without_right_to_trim(folder, site, hub)
+    event = {"attributes": {"mqtt-transient": "1", "copied-via": "x"}, "ttl_ms": 9**7, "data": "x"}
+    lines = [json.dumps({"namespace": name, **event}) for name in ("/sales/b", "/free/b")]
+    hub.weir("produce", "--json", "-", stdin="\n".join(lines), env=user)
+    for name in ("/sales/a", "/shop/sales/a", "/sales/b", "/free/b"):
+        (copy,) = hub.weir("consume", "-n", name, "--output", "json", env=user).json_lines()
+        marks = (bool(copy.get("ttl_ms")), "mqtt-transient" in copy["attributes"])
+        expect_equal(marks, (name == "/free/b",) * 2, name)
+
+
+@test
+def copies_expire_as_silently_and_need_no_right_to_trim(folder: str) -> None:
+    site, hub = start(folder, "site"), start(folder, "hub")
+    user = copy_without_right_to_trim(folder, site, hub)
     for name in ("/sales/a", "/shop/sales/a"):
         (copy,) = hub.weir("consume", "-n", name, "--output", "json", env=user).json_lines()
         expect(copy["ttl_ms"] > 0 and "mqtt-transient" in copy["attributes"], "no mark", copy)
@@ -88,12 +109,17 @@ def copies_expire_as_silently_and_need_no_right_to_trim(folder: str) -> None:
         (*copied, *MARK, "--ttl", "25h"),
         (*copied, *MARK, "--ttl", "1h", "--expect", "any"),
         (*copied, *MARK, "--ttl", "1h", "--delay", "1s"),
+        (*copied, *MARK, "--ttl", "1h", "--key", "k"),
+        (*copied, *MARK, "--ttl", "1h", "--key", "k", "--local"),
     ):
         result = hub.weir(*arguments, env=user, status=1)
         expect("right to trim" in result.stderr, "another refusal", result)
     event = {"attributes": {"mqtt-transient": "1", "copied-via": "x"}, "ttl_ms": 1000, "data": "x"}
     part = json.dumps([{"namespace": "/b/2", "expect": "any", "events": [event]}])
     result = hub.weir("transact", "-", stdin=part, env=user, status=1)
+    expect("right to trim" in result.stderr, "another refusal", result)
+    part = json.dumps([{"namespace": "/b/3", "events": [event]}])
+    result = hub.weir("transact", "-", "--key", "k", stdin=part, env=user, status=1)
     expect("right to trim" in result.stderr, "another refusal", result)
 
 
