@@ -31,6 +31,7 @@ static void finish(struct cluster *cluster)
     free(reissue->before);
     reissue->before = NULL;
     reissue->before_capacity = 0;
+    buffer_deinit(&reissue->retained);
     position_deinit(&reissue->copied);
     service_log(cluster->service, LOG_INFO,
                 "stored %llu events of actor %u again that only this node had",
@@ -97,7 +98,8 @@ static void read_strand(struct cluster *cluster)
 static void look_step(struct cluster *cluster)
 {
     struct reissue *reissue = &cluster->reissue;
-    int err = reissue->block ? reissued_before_note(reissue, block_bytes(reissue->block)) : 0;
+    uint16_t own = node_actor(cluster->node);
+    int err = reissue->block ? reissued_before_note(reissue, block_bytes(reissue->block), own) : 0;
     block_drop(reissue);
     if (err == ERR_MEMORY) {
         cluster_fail(cluster, "out of memory");
@@ -213,14 +215,10 @@ void cluster_reissue(struct cluster *cluster, uint16_t actor, uint64_t above, bo
     reissue->events_count = 0;
     read_init(&reissue->read, READ_CANONICAL);
     reissue->read.bytes_max = REISSUE_READ_BYTES;
-    reissue->read.canonical.slices_only = true;
-    reissue->read.canonical.skips_index = true;
     const struct event_id after = {.counter = above, .actor = actor};
-    const struct version_vector *held = store_port_vector(cluster->service->port);
-    if (reissued_before_filter(&reissue->read.filter) ||
-        (is_shared ? version_vector_copy(&reissue->read.upper, held) ||
-                         groups_repeat_checkpoints(cluster->groups, after)
-                   : version_vector_set(&reissue->read.upper, own, end ? end->last : 0))) {
+    const struct event_id own_end = {.counter = end ? end->last : 0, .actor = own};
+    if (reissued_before_prepare_read(reissue, cluster->service, own_end) ||
+        (is_shared && groups_repeat_checkpoints(cluster->groups, after))) {
         cluster_fail(cluster, "out of memory");
         return;
     }

@@ -73,6 +73,12 @@ struct reissued_event {
     uint64_t hash;    // of name and data, or of that chunk
 };
 
+// A retained value of MQTT that the log held before any event was stored again.
+struct retained_value {
+    uint64_t name_hash;
+    struct event_id id; // the first that it had
+};
+
 struct reissue {
     bool is_running;
     bool is_looking; // for what was issued again before; then the strand is read
@@ -85,6 +91,7 @@ struct reissue {
     struct reissued_event *before; // sorted once all are there
     size_t before_count;
     size_t before_capacity;
+    struct buffer retained; // struct retained_value; sorted with `before`
     struct position copied; // the old ids of the events that were stored again, now or before
     struct read read;
     struct append append;
@@ -453,9 +460,11 @@ void reissue_pieces_deinit(struct reissue *reissue); // frees the memory that bu
 // --- reissued_before.c -------------------------------------------------------------------------
 
 struct event;
-// Makes the filter for the users' events and the receipts. 0 or ERR_MEMORY.
-int reissued_before_filter(struct filter **filter_out) MUST_CHECK;
-int reissued_before_note(struct reissue *reissue, struct bytes slices) MUST_CHECK;
+// Makes the new read find the users' events, retained values and receipts. 0 or ERR_MEMORY.
+int reissued_before_prepare_read(struct reissue *reissue, struct service *service,
+                                 struct event_id own_end) MUST_CHECK;
+int reissued_before_note(struct reissue *reissue, struct bytes slices,
+                         uint16_t own_actor) MUST_CHECK;
 bool reissued_before_has_chunk(const struct reissue *reissue, struct bytes chunk);
 // Adds a chunk to the receipt of the piece. 0 or ERR_MEMORY.
 int reissued_receipt_add(struct reissue *reissue, struct bytes chunk) MUST_CHECK;
@@ -464,6 +473,9 @@ int reissued_receipt_finish(struct reissue *reissue) MUST_CHECK;
 void reissued_before_sort(struct reissue *reissue);
 bool reissued_before_has(const struct reissue *reissue, uint64_t counter,
                          const struct event *event);
+// Whether the event is a retained value, and the log has a newer one of its topic.
+bool reissued_before_has_newer(const struct reissue *reissue, struct event_id id,
+                               const struct event *event);
 
 // --- cluster_repair.c --------------------------------------------------------------------------
 

@@ -4,15 +4,20 @@
 //
 // A removal can take these copies, and a later attempt must not bring them back. So each piece is
 // written together with a receipt: a system event that names the old chunks by hash.
+//
+// The same search notes MQTT's retained values. A topic keeps the value with the highest id, so an
+// older value must not get a new one.
 
 #include <stdlib.h>
 
 #include "proto/base/hash.h"
 #include "proto/model/events/chunk.h"
 #include "proto/model/events/event.h"
+#include "proto/model/events/namespace.h"
 #include "proto/model/events/slice.h"
 #include "proto/model/reading/filter.h"
 #include "server/cluster/cluster_state.h"
+#include "storage/mqtt_use.h"
 
 #define RECEIPTS_NAMESPACE "/$weir/reissued"
 
@@ -43,6 +48,22 @@ static uint64_t old_counter(const struct reissue *reissue, const struct event *e
     return counter;
 }
 
+static struct retained_value retained_value_of(const struct event *event, struct event_id id)
+{
+    struct bytes rest = event->attributes;
+    struct attribute attribute;
+    size_t left = 0;
+    int err = rest.length > 0 ? attributes_begin(&rest, &left) : 0;
+    for (; err == 0 && left > 0 && attributes_next(&rest, &attribute) == 0; left--) {
+        if (bytes_equal(attribute.key, bytes_of_text(ATTRIBUTE_WAS)) && !attribute.value_is_text &&
+            attribute.value.length == EVENT_ID_KEY_LENGTH) {
+            id = event_id_decode_key(attribute.value.data);
+            break;
+        }
+    }
+    return (struct retained_value){hash64(event->name), id};
+}
+
 static int remember_event(struct reissue *reissue, struct reissued_event event)
 {
     if (reissue->before_count == reissue->before_capacity) {
@@ -58,14 +79,26 @@ static int remember_event(struct reissue *reissue, struct reissued_event event)
     return 0;
 }
 
-int reissued_before_filter(struct filter **filter_out)
+int reissued_before_prepare_read(struct reissue *reissue, struct service *service,
+                                 struct event_id own_end)
 {
     const struct filter_entry entries[] = {
         {.text = bytes_of_text("**")},
+        {.text = bytes_of_text(RETAINED_PREFIX "**"), .dots = DOTS_MATCHED},
         {.text = bytes_of_text(RECEIPTS_NAMESPACE), .is_exact = true},
     };
     struct reason ignored;
-    return filter_new(entries, sizeof entries / sizeof *entries, filter_out, &ignored);
+    struct read *read = &reissue->read;
+    read->canonical.slices_only = true;
+    read->canonical.skips_index = true;
+    int err = filter_new(entries, sizeof entries / sizeof *entries, &read->filter, &ignored);
+    if (err == 0 && (reissue->is_shared || store_has_mqtt(service->node->store))) {
+        err = version_vector_copy(&read->upper, store_port_vector(service->port));
+    }
+    if (err == 0 && !reissue->is_shared) {
+        err = version_vector_set(&read->upper, own_end.actor, own_end.counter);
+    }
+    return err;
 }
 
 static int remember_receipt(struct reissue *reissue, struct bytes data)
@@ -84,25 +117,72 @@ static int remember_receipt(struct reissue *reissue, struct bytes data)
     return 0;
 }
 
-int reissued_before_note(struct reissue *reissue, struct bytes slices)
+static int note_event(struct reissue *reissue, const struct event *event, struct event_id id,
+                      uint16_t own_actor)
+{
+    if (namespace_is_retained(event->name)) {
+        const struct retained_value value = retained_value_of(event, id);
+        if (buffer_append(&reissue->retained, bytes_of(&value, sizeof value))) {
+            return ERR_MEMORY;
+        }
+    }
+    if (!reissue->is_shared && id.actor != own_actor) {
+        return 0; // another node may have stored again the other branch, which has the same ids
+    }
+    uint64_t counter = old_counter(reissue, event);
+    if (counter > 0) {
+        return remember_event(reissue, (struct reissued_event){counter, content_hash(event)});
+    }
+    bool is_receipt = bytes_equal(event->name, bytes_of_text(RECEIPTS_NAMESPACE));
+    return is_receipt ? remember_receipt(reissue, event->data) : 0;
+}
+
+int reissued_before_note(struct reissue *reissue, struct bytes slices, uint16_t own_actor)
 {
     int err = 0;
     while (slices.length > 0 && err == 0) {
         struct slice slice;
         err = slice_next(&slices, &slice);
         for (uint16_t i = 0; err == 0 && i < slice.count; i++) {
+            const struct event_id id = {.counter = slice.first + i, .actor = slice.actor};
             struct event event;
             err = event_next(&slice.events, &event);
-            uint64_t counter = err == 0 ? old_counter(reissue, &event) : 0;
-            if (counter > 0) {
-                err =
-                    remember_event(reissue, (struct reissued_event){counter, content_hash(&event)});
-            } else if (err == 0 && bytes_equal(event.name, bytes_of_text(RECEIPTS_NAMESPACE))) {
-                err = remember_receipt(reissue, event.data);
-            }
+            err = err ? err : note_event(reissue, &event, id, own_actor);
         }
     }
     return err;
+}
+
+static int compare_values(const void *a, const void *b)
+{
+    const struct retained_value *left = a;
+    const struct retained_value *right = b;
+    if (left->name_hash != right->name_hash) {
+        return left->name_hash < right->name_hash ? -1 : 1;
+    }
+    return event_id_compare(left->id, right->id);
+}
+
+// For bsearch: any newer value of the same topic is a match.
+static int compare_with_newer(const void *wanted, const void *held)
+{
+    const struct retained_value *left = wanted;
+    const struct retained_value *right = held;
+    if (left->name_hash != right->name_hash) {
+        return compare_values(left, right);
+    }
+    return event_id_compare(left->id, right->id) >= 0;
+}
+
+bool reissued_before_has_newer(const struct reissue *reissue, struct event_id id,
+                               const struct event *event)
+{
+    if (reissue->retained.length == 0 || !namespace_is_retained(event->name)) {
+        return false;
+    }
+    const struct retained_value wanted = retained_value_of(event, id);
+    return bsearch(&wanted, reissue->retained.data, reissue->retained.length / sizeof wanted,
+                   sizeof wanted, compare_with_newer) != NULL;
 }
 
 static int compare_events(const void *a, const void *b)
@@ -119,6 +199,10 @@ void reissued_before_sort(struct reissue *reissue)
 {
     if (reissue->before_count > 0) {
         qsort(reissue->before, reissue->before_count, sizeof *reissue->before, compare_events);
+    }
+    if (reissue->retained.length > 0) {
+        qsort(reissue->retained.data, reissue->retained.length / sizeof(struct retained_value),
+              sizeof(struct retained_value), compare_values);
     }
 }
 

@@ -87,7 +87,8 @@ static int add_event(struct reissue *reissue, const struct event *event, struct 
                      uint64_t timestamp_ms)
 {
     size_t before = reissue->events.length;
-    if (reissued_before_has(reissue, id.counter, event)) {
+    if (reissued_before_has(reissue, id.counter, event) ||
+        reissued_before_has_newer(reissue, id, event)) {
         return 0;
     }
     struct event_origin origin;
@@ -322,6 +323,7 @@ void reissue_pieces_deinit(struct reissue *reissue)
     buffer_deinit(&reissue->attributes);
     buffer_deinit(&reissue->chunk_hashes);
     buffer_deinit(&reissue->receipt);
+    buffer_deinit(&reissue->retained);
     position_deinit(&reissue->copied);
     free(reissue->runs);
 }

@@ -135,6 +135,7 @@ TABLE = {
         "storage/store.h",
         "storage/timers_query.h",
         "storage/identity.h",
+        "storage/mqtt_use.h",
         "storage/causal/recorded_causes.h",
         "replication/backlog_watch.h",
         "replication/fitness.h",

@@ -208,6 +208,42 @@ START_TEST(a_cleared_value_waits_for_a_member_that_has_an_older_one)
 }
 END_TEST
 
+// Node 1 gets the last values of node 2, and is away when node 0 retires that one.
+START_TEST(a_value_that_is_stored_again_replaces_only_an_older_one)
+{
+    keeper_cluster_open(3);
+    retain(0, "a/c", "old", 0);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_part(&cluster, 0, 2, true);
+    retain(2, "a/.b", "old", 0);
+    const struct event_id rescued = retain(2, "a/c", "new", 0);
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    const struct request retire = {
+        .kind = REQUEST_CLUSTER,
+        .cluster = {CLUSTER_RETIRE, cluster.nodes[2].identity.actor, .is_forced = true}};
+    cluster_node_close(&cluster, 2);
+    cluster_node_close(&cluster, 1);
+    cluster_pass_ms(&cluster, 60000);
+    ck_assert_uint_eq(ask(0, retire).error, 0);
+    produce_to(0, "/x", 1, 100);
+    const struct event_id newer = retain(0, "a/.b", "new", 0);
+    ck_assert_int_gt(event_id_compare(newer, rescued), 0);
+    cluster_part(&cluster, 0, 1, false);
+    keeper_node_open(1);
+    cluster_pass_ms(&cluster, 60000);
+    restart(1); // drops the originals
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_uint_eq(count_of(i, "/a/.b"), 2);
+        check_value(i, RETAINED_PREFIX "a/.b", newer);
+        const struct event_id again = remains_of(i, "/a/c").newest;
+        ck_assert_uint_eq(again.actor, cluster.nodes[1].identity.actor);
+        check_value(i, RETAINED_PREFIX "a/c", again);
+    }
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(an_expiry_takes_older_events_that_nobody_has_trimmed)
 {
     keeper_cluster_open(3);
@@ -322,6 +358,7 @@ int main(void)
     suite_add(suite, both_sides_of_a_cut_trim_and_then_agree_on_the_newest);
     suite_add(suite, only_the_writer_of_the_newest_value_trims);
     suite_add(suite, a_cleared_value_waits_for_a_member_that_has_an_older_one);
+    suite_add(suite, a_value_that_is_stored_again_replaces_only_an_older_one);
     suite_add(suite, an_expiry_takes_older_events_that_nobody_has_trimmed);
     suite_add(suite, the_removals_of_ended_names_go_too);
     suite_add(suite, an_event_takes_its_copy_and_older_values_but_no_newer_one);
