@@ -38,6 +38,9 @@ static int take_identity(struct device *device, struct bytes client_id, const ch
         device_set_identity(device, client_id, bytes_of_text(address), &login)) {
         return ERR_MEMORY;
     }
+    if (device->is_administrator) {
+        login_mark_administrator(&device->login);
+    }
     return session_key_init(&device->records.key, client_id);
 }
 

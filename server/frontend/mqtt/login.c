@@ -5,6 +5,8 @@
 #include "server/session/node_facts.h"
 #include "server/session/service.h"
 
+enum { ADMINISTRATOR_MARK = 1 }; // in the hash, which is otherwise zeros without a token
+
 int login_of_session(const struct session *session, struct session_login *login_out)
 {
     const struct access_token *token = session_valid_token(session);
@@ -20,6 +22,13 @@ int login_of_session(const struct session *session, struct session_login *login_
         return ERR_MEMORY;
     }
     return 0;
+}
+
+void login_mark_administrator(struct session_login *login)
+{
+    if (login->name.length == 0) {
+        login->token_hash[0] = ADMINISTRATOR_MARK;
+    }
 }
 
 bool login_may_take_over(const struct session_login *successor, const struct session_login *holder)
@@ -49,7 +58,7 @@ bool login_may_publish(const struct service *service, const struct session_login
         return false;
     }
     if (login->name.length == 0) {
-        return service_is_open(service);
+        return login->token_hash[0] == ADMINISTRATOR_MARK || service_is_open(service);
     }
     const struct access_token *token = find_token(service, login);
     return token &&

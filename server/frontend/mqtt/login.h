@@ -10,6 +10,9 @@ struct session;
 // adopts another access. ERR_MEMORY.
 int login_of_session(const struct session *session, struct session_login *login_out) MUST_CHECK;
 
+// Marks a login without a token as that of the node's own socket, whose will needs no token.
+void login_mark_administrator(struct session_login *login);
+
 // Whether `successor` is the same login as `holder`, has equal rights, or may do everything. A
 // session that was made without a token belongs to nobody.
 bool login_may_take_over(const struct session_login *successor, const struct session_login *holder);
