@@ -159,6 +159,7 @@ static int apply_packet(struct filter_change *change, const struct packet *packe
 }
 
 // A persistent session's answer waits for its record, but a full node lets it repeat its filters.
+// That needs all records, because the client may have unsubscribed at a node that is out of reach.
 static void answer_packet(const struct filter_change *change, const struct packet *packet)
 {
     struct device *device = change->device;
@@ -172,7 +173,9 @@ static void answer_packet(const struct filter_change *change, const struct packe
         out, &device->receiver, packet->type == PACKET_SUBSCRIBE ? PACKET_SUBACK : PACKET_UNSUBACK,
         packet->id, buffer_bytes(&change->codes), why);
     device->publishing.subacks_count += is_persistent;
-    if (is_persistent && (change->changes_filters || !service_is_full(device_service(device)))) {
+    bool may_skip_record = !change->changes_filters && service_is_full(device_service(device)) &&
+                           !session_may_lack_events(device->session);
+    if (is_persistent && !may_skip_record) {
         device->records.need = RECORD_NEEDED;
     }
     device->answer_bytes += device->broker->packets.length;
