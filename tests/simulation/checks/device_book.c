@@ -209,9 +209,12 @@ static bool may_lack_receipt(const struct device_book *book, const struct device
     struct world *world = book->world;
     const struct history_produce *earlier =
         &world->history.produces[book->stored[message->last_stored].produce];
+    // A node that has stood still may serve an abandoned CONNECT, which is like a move.
+    bool has_moved = book->moves[message->device] != message->moves ||
+                     (writer->is_up &&
+                      device_book_has_late_record(book, message->device, writer, message->sent_ns));
     return (earlier->machine == writer->index && writer->disk_life != earlier->disk_life) ||
-           (book->moves[message->device] != message->moves &&
-            !health_are_all_sound(world, writer->index, message->sent_ns));
+           (has_moved && !health_are_all_sound(world, writer->index, message->sent_ns));
 }
 
 static void check_stored(struct device_book *book, const struct machine *writer, struct event_id id,
