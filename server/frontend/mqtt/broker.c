@@ -1,5 +1,7 @@
 #include "server/frontend/mqtt/broker.h"
 
+#include <sys/param.h>
+
 #include "proto/base/hash.h"
 #include "server/session/node_facts.h"
 
@@ -16,6 +18,8 @@ int broker_open_session(struct broker *broker, void *owner, struct session **ses
 
 void broker_plan_recovery(struct broker *broker, uint64_t due_ms)
 {
+    broker->recovery.planned_ms =
+        MAX(broker->recovery.planned_ms, service_wall_ms(broker->service));
     if (due_ms < broker->recovery.next_ms) {
         broker->recovery.next_ms = due_ms;
         session_wake(broker->session);

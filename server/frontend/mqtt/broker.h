@@ -40,6 +40,7 @@ struct broker {
         uint64_t from_ms;         // the search is for the wills that are due from then on,
         uint64_t until_ms;        // and up to then
         uint64_t next_ms;       // `from_ms` of the next search, which begins then; UINT64_MAX: none
+        uint64_t planned_ms;    // an earlier time means that the clock was set back
         uint32_t records_count; // that the search has read
         uint32_t devices_count;
         struct instant at; // it goes on no earlier

@@ -12,14 +12,17 @@
 #include "server/frontend/mqtt/records.h"
 #include "server/session/node_facts.h"
 
-uint64_t ending_will_due_ms(uint64_t ended_ms, uint32_t will_delay_s, uint32_t expiry_s)
+// If the clock has gone back by more than the delay, the will does not wait for it to catch up.
+uint64_t ending_will_due_ms(uint64_t ended_ms, uint32_t will_delay_s, uint32_t expiry_s,
+                            uint64_t now_ms)
 {
-    return ended_ms + (uint64_t)MIN(will_delay_s, expiry_s) * 1000;
+    uint64_t delay_ms = (uint64_t)MIN(will_delay_s, expiry_s) * 1000;
+    return ended_ms > now_ms + delay_ms ? now_ms : ended_ms + delay_ms;
 }
 
-static uint64_t will_due_ms(const struct device *device)
+static uint64_t will_due_ms(const struct device *device, uint64_t now_ms)
 {
-    return ending_will_due_ms(device->ended_ms, device->will_delay_s, device->expiry_s);
+    return ending_will_due_ms(device->ended_ms, device->will_delay_s, device->expiry_s, now_ms);
 }
 
 static void give_up(struct device *device)
@@ -35,7 +38,7 @@ static void begin_write(struct device *device, uint64_t now_ms)
     device->state = DEVICE_ENDING;
     device->records.need = RECORD_NEEDED;
     device->publishing.has_failed = false;
-    if (device->will_events == 0 || will_due_ms(device) > now_ms ||
+    if (device->will_events == 0 || will_due_ms(device, now_ms) > now_ms ||
         !service_knows_tokens(service)) {
         return;
     }
@@ -109,7 +112,8 @@ void ending_advance(struct device *device)
     } else if (device->records.need != RECORD_NEEDED && publishing_is_idle(&device->publishing)) {
         counter_add(&service_metrics(device_service(device))->mqtt_wills, device->is_will_sent);
         if (device->will_events > 0 && !device->is_will_sent) {
-            broker_plan_recovery(device->broker, will_due_ms(device));
+            broker_plan_recovery(device->broker,
+                                 will_due_ms(device, service_wall_ms(device_service(device))));
         }
         device->state = DEVICE_DONE;
     }

@@ -14,4 +14,5 @@ void ending_recover(struct device *device);
 void ending_advance(struct device *device);
 
 // A will is due when its delay has passed, or its session ends.
-uint64_t ending_will_due_ms(uint64_t ended_ms, uint32_t will_delay_s, uint32_t expiry_s);
+uint64_t ending_will_due_ms(uint64_t ended_ms, uint32_t will_delay_s, uint32_t expiry_s,
+                            uint64_t now_ms);

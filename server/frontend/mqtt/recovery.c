@@ -45,7 +45,8 @@ static bool is_wanted(struct broker *broker, const struct session_record *record
     if (record->will_events == 0) {
         return false;
     }
-    uint64_t due_ms = ending_will_due_ms(record->ended_ms, record->will_delay_s, record->expiry_s);
+    uint64_t due_ms = ending_will_due_ms(record->ended_ms, record->will_delay_s, record->expiry_s,
+                                         broker->recovery.until_ms);
     if (due_ms > broker->recovery.until_ms) {
         broker_plan_recovery(broker, due_ms);
         return false;
@@ -101,7 +102,9 @@ static void begin_search(struct broker *broker)
 {
     const struct service *service = broker->service;
     const uint64_t now_ms = service_wall_ms(service);
-    const uint64_t next_ms = broker->recovery.next_ms;
+    const uint64_t next_ms =
+        now_ms < broker->recovery.planned_ms ? RECOVER_ALL : broker->recovery.next_ms;
+    broker->recovery.planned_ms = now_ms;
     if (next_ms > now_ms) {
         int64_t wait_ms = (int64_t)MIN(next_ms - now_ms, LOOK_MS_MAX);
         (void)broker_is_time(broker, instant_add(service_now(service), duration_ms(wait_ms)));
