@@ -28,6 +28,9 @@ enum read_holes {
 // A zeroed view is valid.
 struct gone_view {
     enum gone_mode mode;
+    bool skips_transient;  // the removals of transient events need no report
+    uint8_t notice_waits;  // so often a step may still wait instead of making a report that
+                           // `accounted` cannot take
     uint64_t hides_by;     // the last step hid the events of the removals up to this serial
     uint64_t began_serial; // the newest serial when the reader began
 
@@ -36,13 +39,10 @@ struct gone_view {
     struct accounted accounted; // the removals that the reader's cursor names
     struct position finished;   // the events that the reader has had
     struct event_id generation; // the removals that say that this subscription had finished them
-    bool skips_transient;       // the removals of transient events
 
     enum read_holes holes;
     enum read_holes holes_before; // the value of `holes` when a step last looked for them
     uint64_t holes_serial;        // the newest serial then
-    uint8_t notice_waits;         // so often a step may still wait instead of making a report that
-                                  // `accounted` cannot take
 };
 
 // Says that events which a read has not passed yet are removed or lost, or may be.

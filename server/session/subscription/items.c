@@ -223,7 +223,8 @@ void subscription_fill_last(struct subscription *subscription, struct session_it
     head->error.code = subscription->outcome.error;
     head->error.numbers = subscription->numbers.missing;
     buffer_clear(&session->item_text);
-    if (buffer_append(&session->item_text, bytes_of_text(subscription->outcome.text.text)) == 0) {
+    const char *text = subscription->outcome.text ? subscription->outcome.text : TEXT_NO_MEMORY;
+    if (buffer_append(&session->item_text, bytes_of_text(text)) == 0) {
         head->error.text = buffer_bytes(&session->item_text);
     }
 }

@@ -162,7 +162,7 @@ struct subscription_kept {
 struct subscription_outcome {
     uint32_t reason; // enum end_reason; 0: an error
     enum wire_error error;
-    struct reason text;
+    char *text;     // of the error; NULL without memory
     bool is_closed; // the subscription is freed when its read comes back
 };
 

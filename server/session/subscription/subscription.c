@@ -55,6 +55,7 @@ void subscription_free(struct subscription *subscription)
     kept_notice_deinit(&subscription->output.notice);
     gone_view_deinit(&subscription->removals);
     filter_unref(subscription->filter);
+    free(subscription->outcome.text);
     free(subscription);
 }
 
@@ -139,7 +140,10 @@ void subscription_fail(struct subscription *subscription, enum wire_error code, 
     }
     subscription_let_go(subscription);
     subscription->outcome.error = code;
-    reason_set(&subscription->outcome.text, 0, "%s", text);
+    struct reason safe;
+    reason_set(&safe, 0, "%s", text);
+    free(subscription->outcome.text);
+    subscription->outcome.text = strdup(safe.text);
     subscription_make_ready(subscription);
 }
 
