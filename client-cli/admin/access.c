@@ -441,6 +441,19 @@ static int print_done(const struct cli *cli, struct output *output, const struct
     return output_text(output, "%s\n", answer->token);
 }
 
+static void warn_of_topic_filters(const char *const *rights, size_t count)
+{
+    for (size_t i = 0; i < count; i++) {
+        const char *last = strrchr(rights[i], '/');
+        if (strstr(rights[i], "/+/") ||
+            (last && (strcmp(last, "/#") == 0 || strcmp(last, "/+") == 0))) {
+            cli_say("'%s' has a wildcard of MQTT, which a right takes literally: name a folder, as "
+                    "in '/a/**'",
+                    rights[i]);
+        }
+    }
+}
+
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
@@ -451,6 +464,9 @@ static int run(struct cli *cli, int argc, char **argv)
     action->read = options.read;
     action->consume = options.consume;
     action->trim = options.trim;
+    warn_of_topic_filters(options.produce, action->produce_count);
+    warn_of_topic_filters(options.read, action->read_count);
+    warn_of_topic_filters(options.consume, action->consume_count);
     if (options.is_derive) {
         return access_derive(cli, action, &options.subtrees, options.format);
     }
