@@ -18,7 +18,7 @@ fuzz_targets = {
   'http': [fuzz_node],
   'member_event': [model],
   'mqtt': [fuzz_node],
-  'mqtt_codec': [frontend],
+  'mqtt_codec': [frontend, text],
   'msgpack': [client_core],
   'peer': [wire],
   'posting': [storage],

@@ -203,7 +203,7 @@ unit_tests += {
   },
   'server/frontend/mqtt/codec': {
     'folder': 'server/frontend/mqtt',
-    'dependencies': [frontend, model, base],
+    'dependencies': [frontend, text, model, base],
     'names': ['filter_set', 'message', 'packet', 'topic_filter'],
   },
 }

@@ -91,7 +91,8 @@ void ending_recover(struct device *device)
 {
     const uint64_t now_ms = service_wall_ms(device_service(device));
     const struct session_record *newest = records_next_held(device, NULL);
-    while (newest && !login_may_take_over(&newest->login, &device->login)) {
+    while (newest && (newest->state == RECORD_DELETED ||
+                      !login_may_take_over(&newest->login, &device->login))) {
         newest = records_next_held(device, newest);
     }
     if (!newest || event_id_compare(newest->id, device->recovered) != 0) {

@@ -12,6 +12,7 @@
 #include "proto/base/link_folder.h"
 #include "proto/model/events/event_encoding.h"
 #include "proto/model/removal/ttl.h"
+#include "proto/text/parse.h"
 #include "server/frontend/mqtt/field.h"
 
 #define KEY_PREFIX "mqtt-"
@@ -284,19 +285,22 @@ static inline bool next_attribute(struct bytes *rest, struct attribute *attribut
     return rest->length > 0 && attributes_next(rest, attribute_out) == 0;
 }
 
-static bool parse_seconds(struct bytes text, uint32_t *seconds_out)
+// Other producers may also write a duration, such as 5m.
+static bool parse_seconds(struct bytes value, uint32_t *seconds_out)
 {
-    uint64_t seconds = 0;
-    if (text.length == 0 || text.length > DIGITS_MAX) {
+    char text[32];
+    uint64_t number;
+    if (value.length == 0 || value.length >= sizeof text) {
         return false;
     }
-    for (size_t i = 0; i < text.length; i++) {
-        if (text.data[i] < '0' || text.data[i] > '9') {
+    snprintf(text, sizeof text, "%.*s", (int)value.length, (const char *)value.data);
+    if (!parse_number(text, 0, UINT64_MAX, &number)) {
+        if (!parse_duration_ms(text, &number)) {
             return false;
         }
-        seconds = seconds * 10 + (uint64_t)(text.data[i] - '0');
+        number /= 1000;
     }
-    *seconds_out = seconds < UINT32_MAX ? (uint32_t)seconds : UINT32_MAX;
+    *seconds_out = number < UINT32_MAX ? (uint32_t)number : UINT32_MAX;
     return true;
 }
 

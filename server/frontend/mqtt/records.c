@@ -253,18 +253,19 @@ static void merge_late(struct device *device, const struct session_record *recor
 
 // --- Other connections -------------------------------------------------------------------------
 
+// A deletion has no successor that would publish the will, so the device does that itself.
 static void yield_to(struct device *device, const struct session_record *record)
 {
-    if (device->state == DEVICE_CONNECTED && record->state != RECORD_DELETED) {
-        counter_add(&service_metrics(device_service(device))->mqtt_takeovers, 1);
-    }
-    device->is_superseded = true;
     if (record->state == RECORD_DELETED) {
+        device->expiry_s = 0;
         device_close(device, CODE_ADMINISTRATIVE_ACTION, "an operator has deleted this session");
-    } else {
-        device_close(device, CODE_TAKEN_OVER,
-                     "another connection has taken over this client id: give each client its own");
+        return;
     }
+    counter_add(&service_metrics(device_service(device))->mqtt_takeovers,
+                device->state == DEVICE_CONNECTED);
+    device->is_superseded = true;
+    device_close(device, CODE_TAKEN_OVER,
+                 "another connection has taken over this client id: give each client its own");
 }
 
 // Subscribers may get that will after the messages of this connection.

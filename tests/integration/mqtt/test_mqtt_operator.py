@@ -138,6 +138,25 @@ def a_deleted_session_loses_its_filters_and_its_queue(folder: str) -> None:
 
 
 @test
+def a_deletion_publishes_the_will_of_a_connected_client(folder: str) -> None:
+    server = Server(folder)
+    watcher = Mqtt(server.port)
+    watcher.subscribe("status")
+    with persistent(server.port, "door", will=Message("status", b"offline")):
+        server.weir("mqtt", "delete", "door")
+        expect_equal(watcher.receive().payload, b"offline")
+    expect_equal(sessions(server), {})
+
+
+@test
+def a_right_with_a_wildcard_of_mqtt_gets_a_warning(folder: str) -> None:
+    server = Server(folder)
+    for number, (right, is_warned) in enumerate((("/a/#", True), ("/+/b", True), ("/c++", False))):
+        said = server.weir("access", "add", f"t{number}", "--read", right).stderr
+        expect_equal("MQTT" in said, is_warned, f"the warning for {right}")
+
+
+@test
 def a_deletion_disconnects_at_any_node_and_needs_no_majority(folder: str) -> None:
     with Cluster(folder, 3) as cluster:
         for at in (1, 2):

@@ -119,6 +119,7 @@ def messages_and_sessions_expire(folder):
         device.disconnect(**({"session_expiry": 0} if name == "ended" else {}))
     with Mqtt(node.port) as writer:
         writer.publish("a/1", "stale", retain=True, expiry=600)
+        node.produce("/a/3", "stale", options=("--attr", "mqtt-expiry=10m"))
         writer.publish("a/2", "fresh", retain=True, expiry=DAY)
     node.stop()
     set_clock_offset(node.env, 1000)
