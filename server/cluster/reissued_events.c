@@ -200,7 +200,7 @@ static int add_chunk(struct reissue *reissue, const struct chunk_header *header,
 {
     struct bytes body;
     bool is_system = (header->flags & CHUNK_HAS_SYSTEM) != 0;
-    // What the system said under the old actor is its business, but a retained copy stays with its
+    // The old actor's system events are not stored again, except that a retained copy follows its
     // original. A session's record with a new id would pass for that of a new connection.
     bool takes_only_retained = is_system && !reissue->is_system && header->actor < SERIES_ACTOR_MIN;
     bool has_receipt = reissued_before_has_chunk(reissue, chunk);

@@ -44,7 +44,7 @@ struct frontend_ops {
     const char *name; // "native"
     enum protocol protocol;
 
-    // Begins work that needs no connection. Called once, for the first loop. NULL: there is none.
+    // Starts the front end's background work. Called once, for the first loop. May be NULL.
     int (*start)(struct service *service, const void *settings);
 
     int (*open)(const struct frontend_config *config, struct frontend **frontend_out);

@@ -1,4 +1,4 @@
-// What the MQTT clients of one loop share. It lives as long as the loop's service.
+// The shared state of one loop's MQTT clients. It lives as long as the loop's service.
 #pragma once
 
 #include "proto/base/hash_table.h"

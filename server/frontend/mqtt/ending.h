@@ -1,4 +1,4 @@
-// What follows a connection: the session's last record, and the will.
+// Stores the session's last record and the will after a connection has ended.
 #pragma once
 
 #include "server/frontend/mqtt/device.h"

@@ -9,7 +9,7 @@ enum {
     TOPIC_BYTES_MAX = 1008, // so that the name of its retained copy is a valid namespace
 };
 
-// What the node adds to a message.
+// The attributes that the node adds to a message.
 struct message_marks {
     struct bytes client_id;            // as `mqtt-client`; empty: none
     const struct attribute *transient; // for the message itself, not for its copy; may be NULL

@@ -145,7 +145,7 @@ int packet_decode(struct bytes bytes, enum mqtt_version version, struct packet *
 // Takes the next filter off *rest, which begins as `filters` of a decoded packet of this type.
 struct packet_filter packet_next_filter(enum packet_type type, struct bytes *rest);
 
-// What a client accepts. The encoders leave out a reason that it does not want, or that is too
+// A client's limits. The encoders leave out a reason that it does not want, or that is too
 // long.
 struct packet_receiver {
     enum mqtt_version version;

@@ -45,7 +45,7 @@ static inline bool mqtt_reader_is_done(const struct mqtt_reader *reader)
 // Takes the block of an item of its subscription, and notes its end.
 void mqtt_reader_take(struct mqtt_reader *reader, struct session_item *item);
 
-// Returns false if there is no event now.
+// Returns false if no event is ready.
 bool mqtt_reader_peek(const struct mqtt_reader *reader, struct mqtt_event *event_out);
 void mqtt_reader_pass(struct mqtt_reader *reader, struct session *session,
                       const struct mqtt_event *event);

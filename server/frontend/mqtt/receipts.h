@@ -21,7 +21,7 @@ bool receipts_have(const struct receipts *receipts, uint16_t packet_id, uint64_t
 int receipts_add(struct receipts *receipts, uint16_t packet_id, uint64_t hash,
                  uint64_t batch) MUST_CHECK;
 
-// Returns false if there is none.
+// Returns false if no receipt has this packet id.
 bool receipts_remove(struct receipts *receipts, uint16_t packet_id);
 
 // Removes the receipts of this produce and of all later ones.

@@ -27,7 +27,7 @@ int window_encode(const struct mqtt_window *window, struct buffer *out) MUST_CHE
 // Gives up the inherited deliveries. If one of their events still comes, it gets a new packet id.
 void window_drop_inherited(struct mqtt_window *window);
 
-// Returns the packet id for a delivery, or 0 if it must wait. The id is none for a retained value.
+// Returns the packet id for a delivery, or 0 if it must wait. A retained value has a zero `id`.
 uint16_t window_find_id(struct mqtt_window *window, struct event_id id, uint16_t receive_max,
                         bool *is_repeat_out);
 
