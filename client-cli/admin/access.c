@@ -78,6 +78,21 @@ static void add_right(const char **rights, size_t *count, const char *text, cons
     }
 }
 
+static void refuse_topic_filters(const struct weir_access_action *action, const char *const *rights,
+                                 size_t count, struct option_parser *parser)
+{
+    for (size_t i = 0; i < count && !action->is_literal; i++) {
+        const char *last = strrchr(rights[i], '/');
+        if (strstr(rights[i], "/+/") ||
+            (last && (strcmp(last, "/#") == 0 || strcmp(last, "/+") == 0))) {
+            option_refuse(parser,
+                          "'%s' has a wildcard of MQTT: name a folder, as in '/a/**', or add "
+                          "--literal if this is one name",
+                          rights[i]);
+        }
+    }
+}
+
 static void add_subtree(struct subtree_list *list, const char *text, struct option_parser *parser)
 {
     add_right(list->texts, &list->count, text, parser->label, parser);
@@ -159,6 +174,9 @@ static void check_together(void *input, struct option_parser *parser)
     options->action.kind =
         options->is_derive ? WEIR_ACCESS_LIST : (enum weir_access_kind)parser->action;
     const struct weir_access_action *action = &options->action;
+    refuse_topic_filters(action, options->produce, action->produce_count, parser);
+    refuse_topic_filters(action, options->read, action->read_count, parser);
+    refuse_topic_filters(action, options->consume, action->consume_count, parser);
     if (action->is_literal && !names_anything(action)) {
         option_refuse(parser, "--literal needs a name in --produce, --read, --consume or --trim");
     }
@@ -441,19 +459,6 @@ static int print_done(const struct cli *cli, struct output *output, const struct
     return output_text(output, "%s\n", answer->token);
 }
 
-static void warn_of_topic_filters(const char *const *rights, size_t count)
-{
-    for (size_t i = 0; i < count; i++) {
-        const char *last = strrchr(rights[i], '/');
-        if (strstr(rights[i], "/+/") ||
-            (last && (strcmp(last, "/#") == 0 || strcmp(last, "/+") == 0))) {
-            cli_say("'%s' has a wildcard of MQTT, which a right takes literally: name a folder, as "
-                    "in '/a/**'",
-                    rights[i]);
-        }
-    }
-}
-
 static int run(struct cli *cli, int argc, char **argv)
 {
     struct options options = {
@@ -464,9 +469,6 @@ static int run(struct cli *cli, int argc, char **argv)
     action->read = options.read;
     action->consume = options.consume;
     action->trim = options.trim;
-    warn_of_topic_filters(options.produce, action->produce_count);
-    warn_of_topic_filters(options.read, action->read_count);
-    warn_of_topic_filters(options.consume, action->consume_count);
     if (options.is_derive) {
         return access_derive(cli, action, &options.subtrees, options.format);
     }

@@ -149,11 +149,13 @@ def a_deletion_publishes_the_will_of_a_connected_client(folder: str) -> None:
 
 
 @test
-def a_right_with_a_wildcard_of_mqtt_gets_a_warning(folder: str) -> None:
+def a_right_with_a_wildcard_of_mqtt_is_refused_unless_it_is_literal(folder: str) -> None:
     server = Server(folder)
-    for number, (right, is_warned) in enumerate((("/a/#", True), ("/+/b", True), ("/c++", False))):
-        said = server.weir("access", "add", f"t{number}", "--read", right).stderr
-        expect_equal("MQTT" in said, is_warned, f"the warning for {right}")
+    for right in ("/a/#", "/+/b"):
+        said = server.weir("access", "add", "t", "--read", right, status=2).stderr
+        expect("MQTT" in said and "--literal" in said, "no remedy", said)
+    server.weir("access", "add", "t", "--read", "/a/#", "--literal")
+    server.weir("access", "add", "u", "--read", "/c++")
 
 
 @test
