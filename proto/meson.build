@@ -28,6 +28,7 @@ model_sources = files(
   'model/access/access_fold.c',
   'model/access/client_row.c',
   'model/access/derived_token.c',
+  'model/access/login_terms.c',
   'model/access/rights.c',
   'model/access/rights_text.c',
   'model/access/token.c',

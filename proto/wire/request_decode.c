@@ -589,7 +589,7 @@ static uint32_t unpack_subscriptions_tail(struct unpack *unpack, uint32_t more,
 static void unpack_access(struct unpack *unpack, struct request_access *access)
 {
     uint64_t which = unpack_uint(unpack, UINT64_MAX, "which");
-    if (which > ACCESS_DELETE_SESSION) {
+    if (which > ACCESS_LOGINS) {
         unpack_fail(unpack, ERR_UNSUPPORTED, "which", "is unknown");
         return;
     }
@@ -719,8 +719,11 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
 {
     uint32_t taken = 0;
     if (request->kind == REQUEST_HELLO && more >= 1) {
-        const uint8_t *token = unpack_bin_exact(unpack, TOKEN_LENGTH, "token");
-        request->hello.token = bytes_of(token, token ? TOKEN_LENGTH : 0);
+        request->hello.token = unpack_bin(unpack, "token");
+        if (request->hello.token.length < TOKEN_LENGTH ||
+            request->hello.token.length > JWT_TEXT_LENGTH_MAX) {
+            unpack_fail(unpack, ERR_INVALID, "token", "has the wrong length");
+        }
         taken = 1;
     } else if (request->kind == REQUEST_PING && more >= 1) {
         request->ping.last_id = unpack_last_id(unpack);

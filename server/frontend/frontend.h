@@ -31,6 +31,10 @@ struct frontend_config {
     const char *refusal;   // the answer to a hello, before the end; NULL: welcome
     const char *no_place;  // why the node is too busy for anything but one probe; NULL: it is not
 
+    // The client's certificate and then its chain, in DER, unchecked and valid while open. Empty:
+    // it has shown none.
+    struct bytes certificates;
+
     // Only with `no_place`: moves the connection to a reserved place. Returns false if none is
     // free.
     bool (*take_reserved_place)(void *owner, enum reserved_for client);

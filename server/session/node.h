@@ -26,6 +26,7 @@
 #include "storage/identity.h"
 
 struct access;
+struct fetched_keys;
 struct mailbox;
 struct reply_guard;
 struct service;
@@ -90,6 +91,7 @@ struct node {
     struct audit_backups audit_backups; // under why_lock
     struct refusals refusals;           // under why_lock
     struct access *access;              // under why_lock; NULL: off, without tokens
+    struct fetched_keys *fetched_keys;  // see fetched_keys.h; NULL: this node fetches none
     atomic_uint access_version;         // counts changes of it
     atomic_bool is_stable_told;         // what the driver knows of view.stable_readers
     struct mailbox *mailbox;            // NULL: no cluster

@@ -115,6 +115,15 @@ void session_set_protocol(struct session *session, enum protocol protocol);
 // The client's token, which decides what it may do; empty: none. Once, at hello. ERR_MEMORY.
 int session_set_token(struct session *session, struct bytes token) MUST_CHECK;
 
+// The same for the text of a JWT, or else the certificates of frontend_config, on a session without
+// a token. Call session_check_expiry after it, and before each request of HTTP. ERR_MEMORY.
+int session_set_login(struct session *session, struct bytes jwt,
+                      struct bytes certificates) MUST_CHECK;
+
+// The subjects of the authorities whose certificates are logins, in DER and back to back. They are
+// valid until the service adopts another access. Empty: no authority is trusted.
+struct bytes service_authority_names(const struct service *service);
+
 // The same for the bytes of a derived token, on a session without a token. Call
 // session_check_expiry before each request. ERR_INVALID: they are not a derived token. ERR_MEMORY.
 int session_set_derived_token(struct session *session, struct bytes token) MUST_CHECK;

@@ -12,6 +12,7 @@
 #include "server/session/produce/numbered_request.h"
 #include "server/session/produce/produce_pace.h"
 #include "server/session/service.h"
+#include "server/session/timer.h"
 
 struct call;
 struct letter;
@@ -96,6 +97,8 @@ struct session {
     char token_name[ACCESS_NAME_BYTES_MAX + 1]; // or its maker's; kept if it ends; empty: unknown
     uint64_t token_expires_ms;                  // of the token with that name
     struct derived_access *derived;             // the client's token if it is a derived one; owned
+    struct client_login *login;                 // its JWT or certificate; owned
+    struct timer expiry;                        // of `derived` or `login`; set by server/turn.c
     struct token_place *place;                  // of its connection; NULL until session_take_place
 
     uint32_t in_flight; // appends and reads in the store

@@ -19,11 +19,17 @@ enum {
     KEY_PART_LENGTH = 1 + ED25519_KEY_LENGTH,
     LIMIT_TAG = 'c',
     LIMIT_PART_LENGTH = 1 + 4,
+    TERMS_TAG = 'l', // they end the grant
 };
+
+static bool has_grant(enum access_event_kind kind)
+{
+    return kind == ACCESS_GRANTED || access_kind_is_of_logins(kind);
+}
 
 int access_event_encode(const struct access_event *event, struct buffer *out)
 {
-    struct bytes rest = event->kind == ACCESS_GRANTED ? event->rights : event->cursor;
+    struct bytes rest = has_grant(event->kind) ? event->rights : event->cursor;
     uint8_t at[FIXED_LENGTH + ACCESS_NAME_BYTES_MAX] = {LAYOUT_VERSION, (uint8_t)event->kind};
     assert(event->name.length <= ACCESS_NAME_BYTES_MAX);
     memcpy(at + ABOUT_AT, event->about.bytes, sizeof event->about.bytes);
@@ -43,6 +49,10 @@ static bool makes_sense(const struct access_event *event)
 {
     switch (event->kind) {
     case ACCESS_GRANTED:
+    case ACCESS_TRUSTED:
+    case ACCESS_RULED:
+    case ACCESS_BLOCKED:
+    case ACCESS_KEYS:
         return access_name_is_valid(event->name, NULL) && event->rights.length > 0;
     case ACCESS_SWITCHED_ON:
         return event->cursor.length > 0;
@@ -72,7 +82,7 @@ int access_event_decode(struct bytes data, struct access_event *event_out)
         .name = bytes_of(at + FIXED_LENGTH, at[NAME_AT]),
         .expires_ms = load_be64(at + EXPIRES_AT),
     };
-    *(event.kind == ACCESS_GRANTED ? &event.rights : &event.cursor) = rest;
+    *(has_grant(event.kind) ? &event.rights : &event.cursor) = rest;
     memcpy(event.about.bytes, at + ABOUT_AT, sizeof event.about.bytes);
     memcpy(event.cluster.bytes, at + CLUSTER_AT, sizeof event.cluster.bytes);
     memcpy(event.hash, at + HASH_AT, sizeof event.hash);
@@ -120,7 +130,33 @@ struct access_grant access_grant_of(struct bytes encoded)
     const uint8_t *limit = take_part(&rest, LIMIT_TAG, LIMIT_PART_LENGTH);
     grant.has_limit = limit != NULL;
     grant.connections_max = limit ? load_be32(limit) : 0;
-    return rest.length == 0 ? grant : (struct access_grant){.rights = encoded};
+    grant.has_terms = take_part(&rest, TERMS_TAG, 1) != NULL;
+    grant.terms = rest;
+    return grant.has_terms || rest.length == 0 ? grant : (struct access_grant){.rights = encoded};
+}
+
+int access_grant_encode(const struct access_grant *grant, struct buffer *out)
+{
+    static const uint8_t TAG = TERMS_TAG;
+    if (buffer_append(out, grant->rights) || (grant->key && access_key_append(out, grant->key)) ||
+        (grant->has_limit && access_limit_append(out, grant->connections_max)) ||
+        (grant->has_terms && buffer_append(out, bytes_of(&TAG, 1)))) {
+        return ERR_MEMORY;
+    }
+    return buffer_append(out, grant->terms);
+}
+
+int access_terms_of(struct bytes rights, struct login_terms *terms_out)
+{
+    const struct access_grant grant = access_grant_of(rights);
+    return grant.has_terms ? login_terms_decode(grant.terms, terms_out) : ERR_INVALID;
+}
+
+struct uuid access_keys_id(const struct uuid *source)
+{
+    struct uuid id = *source;
+    id.bytes[sizeof id.bytes - 1] ^= 1;
+    return id;
 }
 
 const uint8_t *access_event_key(const struct access_event *event)

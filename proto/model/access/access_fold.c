@@ -128,6 +128,15 @@ static int compare_names(const void *left, const void *right)
                               : uuid_compare(&a->id, &b->id);
 }
 
+// A block and a set of keys have their source's name, and must not be found by it.
+static uint64_t name_hash_of(const struct access_event *event)
+{
+    if (event->kind == ACCESS_SWITCHED_ON) {
+        return 0;
+    }
+    return event->kind == ACCESS_BLOCKED || event->kind == ACCESS_KEYS ? 2 : hash_name(event->name);
+}
+
 // Returns the index of the first name that is not below `name`.
 static uint32_t place_of_name(const struct access_fold *fold, const struct access_name *name)
 {
@@ -163,6 +172,7 @@ static void remove_entry(struct access_fold *fold, struct access_entry *entry)
     uint32_t place = place_of_name(fold, &name);
     assert(place < fold->count && compare_names(&fold->names[place], &name) == 0);
     buffer_deinit(&entry->data);
+    fold->logins_version += access_kind_is_of_logins(entry->kind);
     fold->count--;
     memmove(entry, entry + 1, (size_t)(fold->entries + fold->count - entry) * sizeof *entry);
     memmove(fold->names + place, fold->names + place + 1, (fold->count - place) * sizeof name);
@@ -192,7 +202,7 @@ static int entry_init(struct access_entry *entry, const struct access_event *eve
         .latest = event->id,
         .kind = event->kind,
         .expires_ms = event->expires_ms,
-        .name_hash = event->kind == ACCESS_GRANTED ? hash_name(event->name) : 0,
+        .name_hash = name_hash_of(event),
     };
     int err = access_event_encode(event, &entry->data);
     if (err) {
@@ -243,6 +253,8 @@ int access_fold_add(struct access_fold *fold, const struct access_event *event)
         entry_init(&entry, event)) {
         return ERR_MEMORY;
     }
+    fold->logins_version +=
+        access_kind_is_of_logins(entry.kind) || (known && access_kind_is_of_logins(known->kind));
     if (known && (known->name_hash == entry.name_hash ||
                   event_id_compare(entry.latest, known->latest) <= 0)) {
         entry_take(known, entry);
@@ -290,6 +302,7 @@ void access_fold_sort(struct access_fold *fold)
     qsort(entries, total, sizeof *entries, compare_entries);
     fold->count = 0;
     fold->gathered = 0;
+    fold->logins_version++;
     for (uint32_t i = 0; i < total; i++) {
         if (has_ended(fold, &entries[i].id)) {
             buffer_deinit(&entries[i].data);

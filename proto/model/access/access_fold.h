@@ -22,6 +22,7 @@ struct access_fold {
     // Otherwise any entry may have changed.
     struct buffer changed_ids;
     bool knows_changes;
+    uint64_t logins_version; // rises whenever a source, a rule, a block or keys may have changed
 };
 
 struct access_name {
@@ -42,7 +43,7 @@ struct access_entry {
     // Fields of that event, so that a search need not decode it.
     enum access_event_kind kind;
     uint64_t expires_ms;
-    uint64_t name_hash; // 0 for an ON, and never for a token
+    uint64_t name_hash; // 0 for an ON; odd for a token, a source or a rule
 };
 
 void access_fold_deinit(struct access_fold *fold);
@@ -77,6 +78,6 @@ int access_fold_append_held(const struct access_fold *fold, struct buffer *out) 
 bool access_fold_next(const struct access_fold *fold, enum access_event_kind kind, uint32_t *next,
                       struct access_event *event_out);
 
-// The same for the tokens with this name.
+// The same for the tokens, sources and rules with this name.
 bool access_fold_next_named(const struct access_fold *fold, struct bytes name, uint32_t *next,
                             struct access_event *event_out);

@@ -32,6 +32,49 @@ int token_parse(const char *text, uint8_t token_out[TOKEN_LENGTH], struct reason
     return 0;
 }
 
+// The header is a JSON object, and '{' followed by '"' or white space is encoded as "ey" or "ew".
+bool token_is_jwt(struct bytes text)
+{
+    static const char LETTERS[] =
+        "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_.=";
+    if (text.length <= TOKEN_LENGTH || text.data[0] != 'e' ||
+        (text.data[1] != 'y' && text.data[1] != 'w')) {
+        return false;
+    }
+    for (size_t i = 0; i < text.length; i++) {
+        if (!memchr(LETTERS, text.data[i], sizeof LETTERS - 1)) {
+            return false;
+        }
+    }
+    return memchr(text.data, '.', text.length) != NULL;
+}
+
+int token_of_text(struct bytes text, uint8_t room[TOKEN_LENGTH], struct bytes *token_out,
+                  struct reason *reason)
+{
+    if (token_is_jwt(text) && text.length > JWT_TEXT_LENGTH_MAX) {
+        return reason_set(reason, ERR_INVALID,
+                          "a JWT may have at most %d characters: ask its provider for fewer claims",
+                          JWT_TEXT_LENGTH_MAX);
+    }
+    if (token_is_jwt(text)) {
+        *token_out = text;
+        return 0;
+    }
+    char head[TOKEN_TEXT_LENGTH + 2] = ""; // one more character, so that a longer text is refused
+    if (text.length > 0) {
+        memcpy(head, text.data, text.length < sizeof head ? text.length : sizeof head - 1);
+    }
+    if (text.length > strlen(head) && strlen(head) == TOKEN_TEXT_LENGTH) {
+        head[0] = '\0'; // a NUL follows the token
+    }
+    int err = token_parse(head, room, reason);
+    if (err == 0) {
+        *token_out = bytes_of(room, TOKEN_LENGTH);
+    }
+    return err;
+}
+
 void token_format(const uint8_t token[TOKEN_LENGTH], char out[TOKEN_TEXT_LENGTH + 1])
 {
     memcpy(out, PREFIX, PREFIX_LENGTH);

@@ -10,6 +10,7 @@
     ROW(ALARM_ACCESS_OFF, "access_off")                                                            \
     ROW(ALARM_ACTOR_TAKEN, "actor_taken")                                                          \
     ROW(ALARM_ANOTHER_CLUSTER, "another_cluster")                                                  \
+    ROW(ALARM_AUTHORITY, "authority")                                                              \
     ROW(ALARM_CATCHING_UP, "catching_up")                                                          \
     ROW(ALARM_CERTIFICATE, "certificate")                                                          \
     ROW(ALARM_CLOCK_BEHIND, "clock_behind")                                                        \
@@ -32,6 +33,7 @@
     ROW(ALARM_FORKED_STRAND, "forked_strand")                                                      \
     ROW(ALARM_HIDDEN_EVENTS, "hidden_events")                                                      \
     ROW(ALARM_INDEX_BEHIND, "index_behind")                                                        \
+    ROW(ALARM_ISSUER_KEYS, "issuer_keys")                                                          \
     ROW(ALARM_LOG_FAILED, "log_failed")                                                            \
     ROW(ALARM_MEMBER_UNREACHABLE, "member_unreachable")                                            \
     ROW(ALARM_MEMBERS_LOST, "members_lost")                                                        \

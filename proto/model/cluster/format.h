@@ -11,5 +11,6 @@ enum {
     FORMAT_NEWEST = FORMAT_NEXT,
     FORMAT_LOCAL_KEYS = 5,
     FORMAT_MQTT = 5,
+    FORMAT_LOGINS = 5,
     FORMAT_DOTS = 5, // stored patterns may have a rule other than DOTS_SKIPPED (glob.h)
 };

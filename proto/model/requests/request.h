@@ -69,14 +69,14 @@ enum feature {
     FEATURE_DOTS = 1 << 13,        // a node announces it from FORMAT_DOTS on: send DOTS_MATCHED
 };
 
-enum { TOKEN_LENGTH = 32 };
+enum { TOKEN_LENGTH = 32, JWT_TEXT_LENGTH_MAX = 15000 };
 
 struct request_hello {
     uint32_t version_min; // protocol versions spoken
     uint32_t version_max;
     struct bytes client_name;
     uint32_t features;
-    struct bytes token; // TOKEN_LENGTH bytes; empty: none
+    struct bytes token; // TOKEN_LENGTH bytes, or the longer text of a JWT; empty: none
 };
 
 // `after`: the request is served once the node holds this cursor, or fails with TIMEOUT. As
@@ -436,6 +436,11 @@ enum access_request_kind {
     ACCESS_CLIENTS = 7,  // this node's connections and bytes by token; needs the right to monitor
     ACCESS_SESSIONS = 8, // a page of MQTT sessions; name: the last page's text; the same right
     ACCESS_DELETE_SESSION = 9, // name: the client id
+    // ADD with terms (login_terms.h) makes a rule. CHANGE and REMOVE also take rules and sources.
+    ACCESS_TRUST = 10,   // name, and the source's terms in `rights`
+    ACCESS_BLOCK = 11,   // name of the source, the subject as terms in `rights`, expires_ms
+    ACCESS_UNBLOCK = 12, // the same without an expiry
+    ACCESS_LOGINS = 13,  // as LIST, for the sources, their keys, the rules and the blocks
 };
 
 #define ACCESS_SAME_EXPIRY UINT64_MAX
@@ -443,7 +448,7 @@ enum access_request_kind {
 struct request_access {
     enum access_request_kind which;
     struct bytes name;   // 1 to 64 of [A-Za-z0-9._-]; to be checked
-    struct bytes rights; // rights, a limit, or both (struct access_grant); to be checked
+    struct bytes rights; // any of rights, a limit and terms (struct access_grant); to be checked
     uint64_t expires_ms; // UTC; 0: never
 };
 

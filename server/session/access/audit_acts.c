@@ -25,7 +25,14 @@ static const char *access_act(enum access_request_kind which)
         return "access-off";
     case ACCESS_DELETE_SESSION:
         return "mqtt-session-delete";
+    case ACCESS_TRUST:
+        return "access-trust";
+    case ACCESS_BLOCK:
+        return "access-block";
+    case ACCESS_UNBLOCK:
+        return "access-unblock";
     case ACCESS_LIST:
+    case ACCESS_LOGINS:
     case ACCESS_SOCKET:
     case ACCESS_CLIENTS:
     case ACCESS_SESSIONS:

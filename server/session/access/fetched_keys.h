@@ -1,0 +1,20 @@
+// The keys that this node has fetched from each issuer, and the loops' wishes for newer ones.
+#pragma once
+
+#include "proto/base/bytes.h"
+#include "proto/model/cluster/uuid.h"
+#include "proto/model/events/event_id.h"
+
+struct node;
+struct service;
+
+// Returns the key set that this node has fetched for the source, unless the stored set, whose event
+// has the id `stored` (none: there is no such set), is newer. Otherwise the result is empty.
+// Whoever changes a result raises `logins_version` of the fold, and publishes the access anew. The
+// first loop's thread.
+struct bytes fetched_keys_find(const struct node *node, const struct uuid *source,
+                               struct event_id stored);
+
+// A client has named a key that the source lacks. Returns whether a fetch is under way or begins
+// now, so that the client should try again soon. Any loop's thread.
+bool fetched_keys_want(struct service *service, const struct uuid *source);
