@@ -152,10 +152,18 @@ int access_terms_of(struct bytes rights, struct login_terms *terms_out)
     return grant.has_terms ? login_terms_decode(grant.terms, terms_out) : ERR_INVALID;
 }
 
-struct uuid access_keys_id(const struct uuid *source)
+struct uuid access_keys_id(const struct uuid *source, const struct login_terms *terms)
 {
-    struct uuid id = *source;
-    id.bytes[sizeof id.bytes - 1] ^= 1;
+    uint8_t hash[HMAC_LENGTH];
+    struct sha256 state;
+    sha256_begin(&state);
+    sha256_add(&state, bytes_of(source, sizeof *source));
+    sha256_add(&state, terms->issuer);
+    sha256_add(&state, bytes_of("", 1));
+    sha256_add(&state, terms->issuer_ca);
+    sha256_end(&state, hash);
+    struct uuid id;
+    memcpy(id.bytes, hash, sizeof id.bytes);
     return id;
 }
 

@@ -82,8 +82,9 @@ static inline bool access_kind_is_of_logins(enum access_event_kind kind)
     return kind >= ACCESS_TRUSTED;
 }
 
-// Returns the id under which the keys of this source are stored.
-struct uuid access_keys_id(const struct uuid *source);
+// Returns the id under which the keys of this source are stored. It changes with the issuer and its
+// CA, so that the keys of an earlier provider never count, however late they are stored.
+struct uuid access_keys_id(const struct uuid *source, const struct login_terms *terms);
 
 // Whether a token may have that name; else why not.
 bool access_name_is_valid(struct bytes name, struct reason *reason);
