@@ -181,3 +181,16 @@ text_library = static_library(
   dependencies: [model, dependency('jansson')],
 )
 text = declare_dependency(link_with: text_library, dependencies: [model])
+
+login_sources = files(
+  'login/authority.c',
+  'login/jwt.c',
+  'login/key_set.c',
+  'login/strict_json.c',
+)
+login_library = static_library(
+  'weir-login',
+  login_sources,
+  dependencies: [text, libcrypto, dependency('jansson')],
+)
+login = declare_dependency(link_with: login_library, dependencies: [text])

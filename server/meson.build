@@ -346,9 +346,12 @@ node_sources = files(
 node_library = static_library(
   'weir-server-node',
   node_sources,
-  dependencies: [group, storage, replication, text],
+  dependencies: [group, storage, replication, text, login],
 )
-node = declare_dependency(link_with: node_library, dependencies: [group, storage, replication, text])
+node = declare_dependency(
+  link_with: node_library,
+  dependencies: [group, storage, replication, text, login],
+)
 
 frontend_sources = files(
   'frontend/choose.c',

@@ -5,12 +5,17 @@
 #include "proto/base/bytes.h"
 #include "proto/model/access/login_terms.h"
 
-enum { AUTHORITY_CERTIFICATES_MAX = 16, AUTHORITY_BYTES_MAX = 64 * 1024 };
+enum {
+    AUTHORITY_CERTIFICATES_MAX = 16,
+    AUTHORITY_BYTES_MAX = 64 * 1024,
+    AUTHORITY_DEPTH_MAX = 5, // certificates of a client's chain, without the anchor
+};
 
 struct authority;
 
 // Each certificate is an anchor, also an intermediate one. ERR_INVALID with a reason: the text has
-// no certificate, too many, a private key, or a certificate that may not sign others. ERR_MEMORY.
+// no certificate, too many, a private key or another block, or a certificate that is weak or may
+// not sign others. ERR_MEMORY.
 int authority_new(struct bytes pem, struct authority **authority_out,
                   struct reason *reason) MUST_CHECK;
 void authority_free(struct authority *authority);

@@ -7,6 +7,9 @@ enum { KEY_SET_KEYS_MAX = 64, KEY_SET_BYTES_MAX = 256 * 1024 };
 
 enum jwt_algorithm { JWT_RS256, JWT_PS256, JWT_ES256, JWT_EDDSA };
 
+// Returns false if weir does not allow the algorithm of that name.
+bool jwt_algorithm_parse(struct bytes name, enum jwt_algorithm *algorithm_out);
+
 struct key_set;
 
 // Reads a JSON key set, and skips the keys that weir cannot or must not use for signatures.

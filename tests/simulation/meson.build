@@ -26,7 +26,7 @@ simulated_library = static_library(
   c_args: simulated_args,
   override_options: simulated_options,
   include_directories: root_include,
-  dependencies: [text, http_parser, zlib, xxhash, lz4, libcrypto, msgpack, rocksdb, threads],
+  dependencies: [text, login, http_parser, zlib, xxhash, lz4, libcrypto, msgpack, rocksdb, threads],
   build_by_default: false,
 )
 

@@ -11,6 +11,7 @@ MODEL = BASE + ["proto/model/"]
 PROTO = MODEL + ["proto/wire/"]
 TEXT = ["proto/text/"]
 OS = ["proto/os/"]
+LOGIN = ["proto/login/"]
 
 
 def model(*names: str) -> list[str]:
@@ -54,6 +55,7 @@ TABLE = {
     "proto/model": BASE,
     "proto/wire": MODEL,
     "proto/text": MODEL,
+    "proto/login": MODEL + TEXT,
     "proto/tls": BASE,
     "proto/os": [],
     "proto/yaml": BASE,
@@ -98,6 +100,7 @@ TABLE = {
     + session("produce/refusals", "produce/transient", "query/number_lookup", "query/query")
     + session("subscription/kept", "subscription/subscription"),
     "server/session/access": PART_OF_SESSION
+    + LOGIN
     + session("call", "timer")
     + session("metrics")  # the audit log names protocols as the metrics do
     + ["proto/text/calendar.h"],  # times in the log
@@ -131,6 +134,7 @@ TABLE = {
     + ["storage/mqtt_use.h"]
     + ["storage/row_lookup.h"],  # a removal asks whether a namespace exists
     "server/cluster": MODEL
+    + LOGIN
     + [
         "storage/store.h",
         "storage/timers_query.h",
@@ -192,7 +196,7 @@ TABLE = {
     + OS
     + ["server/config/", "server/log/"]
     + ["server/process.h", "server/server.h", "server/supervisor.h"],
-    "server": PROTO + TEXT + OS + ["storage/", "replication/", "server/"],
+    "server": PROTO + TEXT + OS + LOGIN + ["storage/", "replication/", "server/"],
     "client": PROTO + ["client/core/"],
     "client/core": PROTO + ["client/weir.h", "client/weir/"],
     "client/blocking": PROTO + ["proto/tls/", "client/"],
@@ -313,8 +317,9 @@ LIBRARIES = {
         ("proto/base/hmac.c", "proto/tls/tls.c", "server/net/tls.c", "client/blocking/tls.c")
         + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c", "proto/base/ed25519.c")
         + ("server/embed/exit_handlers.c", "proto/tls/authorities.c")
+        + ("proto/login/authority.c", "proto/login/key_set.c")
         + ("client-cli/connect/broker/amqp.c",),  # sets up the context that rabbitmq-c creates
-        10,
+        12,
     ),
     "microhttpd.h": (("client-cli/serve/gateway.c",), 1),
     "curl/": (("client-cli/common/http.c",), 1),
@@ -324,8 +329,9 @@ LIBRARIES = {
             "proto/text/json_members.c",
             "server/frontend/resp/eventflow_argument.c",
             "client/weir_json.h",
+            "proto/login/strict_json.h",
         ),
-        4,
+        5,
     ),
     "argp.h": (("server/config/", "server/main.c", "client-cli/"), None),
     "sys/socket.h": (
