@@ -6,6 +6,7 @@
 #include "client/roster.h"
 #include "client/weir.h"
 #include "proto/base/list.h"
+#include "proto/model/access/login_terms.h"
 #include "proto/model/access/rights.h"
 #include "proto/model/access/token.h"
 #include "proto/model/cluster/uuid.h"
@@ -56,6 +57,8 @@ struct asked {
     struct weir_access_answer access;
     char token_text[TOKEN_TEXT_LENGTH + 1];
     struct weir_token token;
+    struct weir_login_row login;
+    struct weir_bytes login_claims[LOGIN_CLAIMS_MAX];
     struct weir_client_usage client_usage;
     struct weir_mqtt_session mqtt_session;
     struct weir_bytes token_produce[RIGHTS_ENTRIES_MAX];

@@ -5,7 +5,7 @@
 #include "client/result.h"
 
 #include "client/event_view.h"
-#include "proto/model/access/access_event.h"
+#include "proto/model/access/access_rows.h"
 #include "proto/model/access/client_row.h"
 #include "proto/model/access/rights_text.h"
 #include "proto/model/cluster/alarm.h"
@@ -514,34 +514,20 @@ static size_t view_list(const struct rights_list *list, struct buffer *texts,
     return list->count;
 }
 
-int weir_result_token(const struct weir_result *result, const struct weir_token **token_out)
+static int view_token(struct asked *asked, const struct access_event *event)
 {
-    struct asked *asked = asked_of(result);
-    struct bytes rest = asked->rest;
-    struct access_event event;
+    struct access_grant grant = access_grant_of(event->rights);
     struct rights rights;
-    if (result->kind != WEIR_RESULT_ACCESS || rest.length == 0 ||
-        asked->request.access.which != ACCESS_LIST) {
-        return WEIR_NOTHING;
-    }
-    size_t length = rest.length < 4 ? 0 : load_be32(rest.data);
-    if (rest.length < 4 || length > rest.length - 4 ||
-        access_event_decode(bytes_of(rest.data + 4, length), &event) != 0 ||
-        event.kind != ACCESS_GRANTED) {
-        return WEIR_ERR_CORRUPT;
-    }
-    struct access_grant grant = access_grant_of(event.rights);
     if (rights_decode(&grant.rights, &rights) != 0) {
         return WEIR_ERR_CORRUPT;
     }
     struct buffer *texts = &asked->scratch;
     buffer_clear(texts);
-    if (buffer_reserve(texts, 2 * length) != 0) {
+    if (buffer_reserve(texts, 2 * event->rights.length) != 0) {
         return WEIR_ERR_MEMORY;
     }
-    asked->rest = bytes_of(rest.data + 4 + length, rest.length - 4 - length);
     asked->token = (struct weir_token){
-        .name = view(event.name),
+        .name = view(event->name),
         .produce = asked->token_produce,
         .produce_count = view_list(&rights.produce, texts, asked->token_produce),
         .consume = asked->token_consume,
@@ -554,11 +540,88 @@ int weir_result_token(const struct weir_result *result, const struct weir_token 
         .is_for_url = rights.is_for_url,
         .may_monitor = rights.may_monitor,
         .may_delegate = rights.may_delegate,
-        .expires_ms = event.expires_ms,
+        .expires_ms = event->expires_ms,
         .connections_max = grant.connections_max,
     };
-    *token_out = &asked->token;
     return 0;
+}
+
+int weir_result_token(const struct weir_result *result, const struct weir_token **token_out)
+{
+    struct asked *asked = asked_of(result);
+    struct bytes rest = asked->rest;
+    struct access_event event;
+    if (result->kind != WEIR_RESULT_ACCESS || rest.length == 0 ||
+        asked->request.access.which != ACCESS_LIST) {
+        return WEIR_NOTHING;
+    }
+    if (access_rows_take(&rest, &event) != 0 || event.kind != ACCESS_GRANTED) {
+        return WEIR_ERR_CORRUPT;
+    }
+    int err = view_token(asked, &event);
+    if (err == 0) {
+        asked->rest = rest;
+        *token_out = &asked->token;
+    }
+    return err;
+}
+
+static int view_login(struct asked *asked, const struct access_event *event)
+{
+    struct login_terms terms;
+    bool is_rule = event->kind == ACCESS_RULED;
+    if (!access_kind_is_of_logins(event->kind) || access_terms_of(event->rights, &terms) != 0) {
+        return WEIR_ERR_CORRUPT;
+    }
+    for (uint32_t i = 0; i < terms.claims_count; i++) {
+        asked->login_claims[i] = view(terms.claims[i]);
+    }
+    asked->login = (struct weir_login_row){
+        .kind = is_rule                         ? WEIR_LOGIN_RULE
+                : event->kind == ACCESS_BLOCKED ? WEIR_LOGIN_BLOCK
+                                                : WEIR_LOGIN_SOURCE,
+        .name = view(event->name),
+        .expires_ms = event->expires_ms,
+        .issuer = view(terms.issuer),
+        .audience = view(terms.audience),
+        .issuer_ca = view(terms.issuer_ca),
+        .keys = view(access_rows_keys(asked->reply.access.rows, event)),
+        .has_fixed_keys = terms.keys.length > 0,
+        .authority = view(terms.authority),
+        .source = view(terms.source),
+        .claims = asked->login_claims,
+        .claims_count = terms.claims_count,
+        .is_for_anyone = terms.is_for_anyone,
+        .rights = is_rule ? &asked->token : NULL,
+        .login = view(terms.subject),
+    };
+    return is_rule ? view_token(asked, event) : 0;
+}
+
+int weir_result_login(const struct weir_result *result, const struct weir_login_row **row_out)
+{
+    struct asked *asked = asked_of(result);
+    if (result->kind != WEIR_RESULT_ACCESS || asked->request.access.which != ACCESS_LOGINS) {
+        return WEIR_NOTHING;
+    }
+    for (struct bytes rest = asked->rest; rest.length > 0; asked->rest = rest) {
+        struct access_event event;
+        if (access_rows_take(&rest, &event) != 0) {
+            return WEIR_ERR_CORRUPT;
+        }
+        if (event.kind == ACCESS_KEYS) { // they are shown with their source
+            continue;
+        }
+        int err = view_login(asked, &event);
+        if (err == 0) {
+            asked->login.encoded =
+                view(bytes_of(asked->rest.data, asked->rest.length - rest.length));
+            asked->rest = rest;
+            *row_out = &asked->login;
+        }
+        return err;
+    }
+    return WEIR_NOTHING;
 }
 
 int weir_result_client(const struct weir_result *result, const struct weir_client_usage **usage_out)

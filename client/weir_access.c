@@ -1,4 +1,4 @@
-// What a program asks about tokens.
+// A program's requests about tokens and logins.
 
 #include "client/size.h"
 #include "client/weir_state.h"
@@ -11,7 +11,11 @@ static_assert(WEIR_ACCESS_LIST == (int)ACCESS_LIST && WEIR_ACCESS_ADD == (int)AC
                   WEIR_ACCESS_OFF == (int)ACCESS_OFF && WEIR_ACCESS_SOCKET == (int)ACCESS_SOCKET &&
                   WEIR_ACCESS_CLIENTS == (int)ACCESS_CLIENTS &&
                   WEIR_ACCESS_SESSIONS == (int)ACCESS_SESSIONS &&
-                  WEIR_ACCESS_DELETE_SESSION == (int)ACCESS_DELETE_SESSION,
+                  WEIR_ACCESS_DELETE_SESSION == (int)ACCESS_DELETE_SESSION &&
+                  WEIR_ACCESS_TRUST == (int)ACCESS_TRUST &&
+                  WEIR_ACCESS_BLOCK == (int)ACCESS_BLOCK &&
+                  WEIR_ACCESS_UNBLOCK == (int)ACCESS_UNBLOCK &&
+                  WEIR_ACCESS_LOGINS == (int)ACCESS_LOGINS,
               "kinds pass through");
 static_assert(WEIR_SAME_EXPIRY == ACCESS_SAME_EXPIRY, "and so does this");
 
@@ -49,18 +53,84 @@ static int encode_rights(const struct weir_access_action *action, struct buffer 
     return err;
 }
 
+// An empty term counts too: a rule whose source is "" must not become a token.
+static bool has_terms(const struct weir_access_action *action)
+{
+    return action->kind == WEIR_ACCESS_TRUST || action->issuer || action->audience ||
+           action->issuer_ca || action->keys || action->authority || action->source ||
+           action->claims_count > 0 || action->is_for_anyone || action->login;
+}
+
+static int fill_claims(const struct weir_access_action *action, struct login_terms *terms,
+                       struct reason *reason)
+{
+    if (action->claims_count > LOGIN_CLAIMS_MAX) {
+        return reason_set(reason, ERR_LIMIT, "a rule may have at most %d claims", LOGIN_CLAIMS_MAX);
+    }
+    for (size_t i = 0; i < action->claims_count; i++) {
+        struct bytes claim = bytes_of_text(action->claims[i]);
+        struct bytes ignored;
+        if (!login_claim_split(claim, &ignored, &ignored)) {
+            return reason_set(reason, ERR_INVALID,
+                              "a claim is NAME=VALUE, as in groups=staff, and not '%s'",
+                              action->claims[i]);
+        }
+        terms->claims[terms->claims_count++] = claim;
+    }
+    return 0;
+}
+
+static int encode_terms(const struct weir_access_action *action, struct buffer *out,
+                        struct reason *reason)
+{
+    struct login_terms terms = {.is_for_anyone = action->is_for_anyone != 0,
+                                .subject = bytes_of_text(action->login ? action->login : "")};
+    const struct {
+        const char *name;
+        const char *text;
+        struct bytes *term;
+    } parts[] = {
+        {"issuer", action->issuer, &terms.issuer},
+        {"audience", action->audience, &terms.audience},
+        {"issuer's authority", action->issuer_ca, &terms.issuer_ca},
+        {"key set", action->keys, &terms.keys},
+        {"authority", action->authority, &terms.authority},
+        {"source", action->source, &terms.source},
+    };
+    for (size_t i = 0; i < sizeof parts / sizeof *parts; i++) {
+        if (parts[i].text && !parts[i].text[0]) { // the node would take it for a missing term
+            return reason_set(reason, ERR_INVALID, "the %s must not be empty", parts[i].name);
+        }
+        *parts[i].term = bytes_of_text(parts[i].text ? parts[i].text : "");
+    }
+    int err = fill_claims(action, &terms, reason);
+    return err ? err : login_terms_encode(&terms, out);
+}
+
 static int keep_grant(struct asked *asked, const struct weir_access_action *action, bool has_rights,
                       struct reason *reason)
 {
+    struct buffer rights = {0};
+    struct buffer terms = {0};
     struct buffer encoded = {0};
     uint64_t limit = action->connections_max;
-    int err = has_rights ? encode_rights(action, &encoded, reason) : 0;
-    if (err == 0 && limit != 0) {
-        err = access_limit_append(&encoded, limit == WEIR_UNLIMITED ? 0 : (uint32_t)limit);
+    struct access_grant grant = {.has_limit = limit != 0,
+                                 .connections_max = limit == WEIR_UNLIMITED ? 0 : (uint32_t)limit,
+                                 .has_terms = has_terms(action)};
+    int err = has_rights ? encode_rights(action, &rights, reason) : 0;
+    if (err == 0 && grant.has_terms) {
+        err = encode_terms(action, &terms, reason);
+    }
+    if (err == 0) {
+        grant.rights = buffer_bytes(&rights);
+        grant.terms = buffer_bytes(&terms);
+        err = access_grant_encode(&grant, &encoded);
     }
     if (err == 0 && encoded.length > 0) {
         err = asked_keep(asked, buffer_bytes(&encoded), &asked->request.access.rights);
     }
+    buffer_deinit(&rights);
+    buffer_deinit(&terms);
     buffer_deinit(&encoded);
     return err;
 }
@@ -68,9 +138,11 @@ static int keep_grant(struct asked *asked, const struct weir_access_action *acti
 static int check_action(const struct weir_access_action *action, bool has_rights,
                         struct reason *reason)
 {
+    bool is_about_block = action->kind == WEIR_ACCESS_BLOCK || action->kind == WEIR_ACCESS_UNBLOCK;
     bool is_named = action->kind == WEIR_ACCESS_ADD || action->kind == WEIR_ACCESS_CHANGE ||
-                    action->kind == WEIR_ACCESS_REMOVE;
-    if (action->kind > WEIR_ACCESS_DELETE_SESSION) {
+                    action->kind == WEIR_ACCESS_REMOVE || action->kind == WEIR_ACCESS_TRUST ||
+                    is_about_block;
+    if (action->kind > WEIR_ACCESS_LOGINS) {
         return reason_set(reason, ERR_UNSUPPORTED, "libweir %s does not know this action",
                           WEIR_VERSION);
     }
@@ -78,14 +150,18 @@ static int check_action(const struct weir_access_action *action, bool has_rights
         !access_name_is_valid(bytes_of_text(action->name ? action->name : ""), reason)) {
         return ERR_INVALID;
     }
+    if (is_about_block != (action->login != NULL)) { // REMOVE would take the whole source
+        return reason_set(reason, ERR_INVALID,
+                          "BLOCK and UNBLOCK need a login, and no other action takes one");
+    }
     if (action->connections_max > UINT32_MAX && action->connections_max != WEIR_UNLIMITED) {
         return reason_set(reason, ERR_INVALID, "connections_max is at most %u, or WEIR_UNLIMITED",
                           UINT32_MAX);
     }
     if (action->kind == WEIR_ACCESS_ADD && !has_rights) {
-        return reason_set(
-            reason, ERR_INVALID,
-            "a token without rights is of no use: say what it may produce or consume");
+        return reason_set(reason, ERR_INVALID,
+                          "a %s without rights is of no use: say what it may produce or consume",
+                          action->source ? "rule" : "token");
     }
     return 0;
 }
@@ -110,7 +186,8 @@ int weir_access(struct weir *weir, const struct weir_access_action *action,
     if (err == 0) {
         struct request_access *request = &asked->request.access;
         asked->is_once = read.kind != WEIR_ACCESS_LIST && read.kind != WEIR_ACCESS_SOCKET &&
-                         read.kind != WEIR_ACCESS_CLIENTS && read.kind != WEIR_ACCESS_SESSIONS;
+                         read.kind != WEIR_ACCESS_CLIENTS && read.kind != WEIR_ACCESS_SESSIONS &&
+                         read.kind != WEIR_ACCESS_LOGINS;
         request->which = (enum access_request_kind)read.kind;
         request->expires_ms = read.expires_ms;
         err = asked_keep(asked, bytes_of_text(read.name ? read.name : ""), &request->name);

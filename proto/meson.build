@@ -26,6 +26,7 @@ base = declare_dependency(link_with: base_library, include_directories: root_inc
 model_sources = files(
   'model/access/access_event.c',
   'model/access/access_fold.c',
+  'model/access/access_rows.c',
   'model/access/client_row.c',
   'model/access/derived_token.c',
   'model/access/login_terms.c',
@@ -154,6 +155,7 @@ yaml = declare_dependency(link_with: yaml_library, dependencies: [base, fyaml])
 text_library = static_library(
   'weir-text',
   files(
+    'text/access_json.c',
     'text/backup_list.c',
     'text/backup_object.c',
     'text/blob_part.c',

@@ -120,7 +120,7 @@ struct action {
     enum complete complete;
 };
 
-enum { SYNTAX_USES_MAX = 9, SYNTAX_EXAMPLES_MAX = 12 };
+enum { SYNTAX_USES_MAX = 9, SYNTAX_EXAMPLES_MAX = 16 };
 
 struct syntax {
     struct option_set options; // its check runs after those of the shared sets

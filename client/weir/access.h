@@ -1,4 +1,4 @@
-// Who may do what: tokens, their rights, and whether clients need one (docs/access.md).
+// Who may do what: tokens, logins, their rights, and whether clients need any (docs/access.md).
 #pragma once
 
 #include "client.h"
@@ -16,15 +16,20 @@ extern "C" {
 
 enum weir_access_kind {
     WEIR_ACCESS_LIST = 0,   // all tokens: weir_result_token
-    WEIR_ACCESS_ADD = 1,    // make a token
-    WEIR_ACCESS_CHANGE = 2, // replace its rights, if there are any here, and its expiry
-    WEIR_ACCESS_REMOVE = 3, // for good
+    WEIR_ACCESS_ADD = 1,    // make a token; with `source`, a rule for logins
+    WEIR_ACCESS_CHANGE = 2, // replace those rights or terms that are given, and the expiry
+    WEIR_ACCESS_REMOVE = 3, // a token, a rule, or a source with its rules; for good
     WEIR_ACCESS_ON = 4,     // from now on, all clients of the cluster need a token
     WEIR_ACCESS_OFF = 5,
     WEIR_ACCESS_SOCKET = 6,   // where the Unix socket of the connected node is
     WEIR_ACCESS_CLIENTS = 7,  // that node's connections and bytes by token: weir_result_client
     WEIR_ACCESS_SESSIONS = 8, // a page of the MQTT sessions: weir_result_mqtt_session
     WEIR_ACCESS_DELETE_SESSION = 9, // see weir_result_unreached; WEIR_ERR_NOT_FOUND
+    // Logins need cluster format 5. Otherwise the result is WEIR_ERR_UNSUPPORTED.
+    WEIR_ACCESS_TRUST = 10, // add a source of logins: an issuer of JWTs, or an authority
+    WEIR_ACCESS_BLOCK = 11, // refuse the `login` of the source `name`, until `expires_ms`
+    WEIR_ACCESS_UNBLOCK = 12,
+    WEIR_ACCESS_LOGINS = 13, // all sources, rules and blocks: weir_result_login
 };
 
 #define WEIR_SAME_EXPIRY UINT64_MAX
@@ -33,7 +38,7 @@ enum weir_access_kind {
 struct weir_access_action {
     size_t size;
     enum weir_access_kind kind;
-    const char *name; // of the token, for ADD, CHANGE, REMOVE: 1 to 64 letters, digits, '.', '_'
+    const char *name; // of the token, rule or source: 1 to 64 letters, digits, '.', '_'
                       // and '-'. DELETE_SESSION: the client id. SESSIONS: NULL for the first page,
                       // or the `text` of the last answer
     // For ADD and CHANGE. Rights are names ("/orders/7") and whole subtrees ("/orders/**", "**"),
@@ -57,12 +62,25 @@ struct weir_access_action {
     // Connections at each node, at most UINT32_MAX, or WEIR_UNLIMITED; 0: as before. A limit needs
     // format 4, and is refused for an administrator.
     uint64_t connections_max;
+
+    // The terms of a source, for TRUST and CHANGE: an issuer and an audience, or an authority.
+    const char *issuer;    // its https URL, exactly as the JWTs have it
+    const char *audience;  // which the JWTs must name
+    const char *issuer_ca; // PEM text: the nodes trust only these when they fetch the issuer's keys
+    const char *keys;      // a JSON set of public keys, if the nodes are not to fetch them
+    const char *authority; // PEM text: the certificates that sign those of the clients
+    // The terms of a rule, for ADD and CHANGE. "{name}" in its rights stands for the login's name.
+    const char *source;        // only for ADD
+    const char *const *claims; // at most 8, each "NAME=VALUE"; a JWT must have all of them
+    size_t claims_count;
+    uint64_t is_for_anyone; // 1: every JWT of the source matches
+    const char *login;      // for BLOCK and UNBLOCK: a JWT's `sub`, or a certificate's common name
 };
 
 // Asks about tokens, or changes them, on all nodes of the cluster. The client must be an
 // administrator: by its token, or on the node's Unix socket as the node's user or root. Only SOCKET
-// needs no rights, but the same machine, and CLIENTS and SESSIONS need the right to monitor. These
-// and LIST only read. The others are never repeated: their result is WEIR_ERR_CLOSED if the
+// needs no rights, but the same machine, and CLIENTS and SESSIONS need the right to monitor. These,
+// LIST and LOGINS only read. The others are never repeated: their result is WEIR_ERR_CLOSED if the
 // connection was lost before they were sent, and WEIR_ERR_UNKNOWN if it was lost before the answer.
 // WEIR_ERR_DENIED: the client may not do this, or it cannot be done; the text says why.
 WEIR_API int weir_access(struct weir *weir, const struct weir_access_action *action,
@@ -71,7 +89,7 @@ WEIR_API int weir_access(struct weir *weir, const struct weir_access_action *act
 
 struct weir_access_answer {
     bool is_on;             // clients need a token
-    const char *token;      // ADD: the new token, which no later answer has; otherwise NULL
+    const char *token;      // ADD of a token: its text, which no later answer has; otherwise NULL
     struct weir_bytes text; // for people: what was done, and which nodes know it. SOCKET: the path;
                             // empty: there is no socket, or the client is on another machine.
                             // SESSIONS: names the next page; empty after the last
@@ -100,6 +118,33 @@ struct weir_token {
 // ACCESS, from LIST: takes the next token, like weir_result_event.
 WEIR_API int weir_result_token(const struct weir_result *result,
                                const struct weir_token **token_out) WEIR_MUST_CHECK;
+
+enum weir_login_kind { WEIR_LOGIN_SOURCE = 0, WEIR_LOGIN_RULE = 1, WEIR_LOGIN_BLOCK = 2 };
+
+// A source, a rule or a block, with the terms of weir_access_action. Those of other kinds are
+// empty.
+struct weir_login_row {
+    enum weir_login_kind kind;
+    struct weir_bytes name; // a block has the name of its source
+    uint64_t expires_ms;    // UTC; 0: never
+    struct weir_bytes issuer;
+    struct weir_bytes audience;
+    struct weir_bytes issuer_ca;
+    struct weir_bytes keys; // the fixed keys, or those that the nodes have fetched
+    bool has_fixed_keys;
+    struct weir_bytes authority;
+    struct weir_bytes source;
+    const struct weir_bytes *claims;
+    size_t claims_count;
+    bool is_for_anyone;
+    const struct weir_token *rights; // of a rule; otherwise NULL
+    struct weir_bytes login;
+    struct weir_bytes encoded; // the whole row, as docs/protocol.md describes it
+};
+
+// ACCESS, from LOGINS: takes the next source, rule or block, like weir_result_event.
+WEIR_API int weir_result_login(const struct weir_result *result,
+                               const struct weir_login_row **row_out) WEIR_MUST_CHECK;
 
 // The use that a token has made of a node since its start, including its derived tokens.
 struct weir_client_usage {

@@ -205,6 +205,7 @@ TABLE = {
     + model("reading/glob")  # which policies overlap
     + model("cluster/alarm")  # the alarms that fail a verify
     + model("cluster/format")  # the formats for which the status suggests an upgrade
+    + model("access/access_rows")  # logins are listed as HTTP lists them
     # Signing needs no client.
     + model("access/derived_token", "access/rights_text", "access/token"),
     "client-cli/common": PROGRAM

@@ -306,7 +306,7 @@ HARMLESS = {
         CH, LISTSTREAMS, LSTREAMS, EVENTCOUNT, EC, EVENTCOUNTEST, ECE, STREAMCOUNT, SC,
         STREAMCOUNTEST, SCE, SIZE, S, UPTIME, UP, VERSION, V, INFO, COMMAND, CONFIG""",
     "only adds; a time to live removes only the new events": """
-        weir serve,
+        weir serve, weir access trust,
         weir produce, weir request, weir blob put, weir run add, weir access add, POST /events,
         POST /events/{path}, POST /tokens/{name}, PUBLISH, ADD, A, XGROUP CREATECONSUMER""",
     "hands jobs to workers, but finishes none": """
@@ -315,7 +315,8 @@ HARMLESS = {
     "changes only the state that is shown": "POST /followers/{name}/report",
     "keeps the position and all jobs": "weir subscriptions set, PATCH /subscriptions/{name}",
     "moves only subscriptions of its own": "weir bench, weir run serve",
-    "keeps all tokens, and the other command undoes it": "weir access on, weir access off",
+    "keeps all tokens, and the other command undoes it": """
+        weir access on, weir access off, weir access block, weir access unblock""",
     "closes no connection": "PUT /tokens/{name}/connections",
     "concerns only the connection": """
         DISCARD, PING, P, HELLO, AUTH, QUIT, RESET, ECHO, SELECT, READONLY, READWRITE, CLIENT""",

@@ -318,7 +318,7 @@ START_TEST(what_cannot_be_meant_is_refused)
          WEIR_ERR_INVALID},
         {{.kind = WEIR_ACCESS_ADD, .name = "a", .consume = many, .consume_count = 33},
          WEIR_ERR_LIMIT},
-        {{.kind = WEIR_ACCESS_DELETE_SESSION + 1}, WEIR_ERR_UNSUPPORTED},
+        {{.kind = WEIR_ACCESS_LOGINS + 1}, WEIR_ERR_UNSUPPORTED},
     };
     struct scripted_cluster cluster;
     cluster_init(&cluster, NULL);

@@ -1,0 +1,12 @@
+// The rows with which a node answers ACCESS_LIST and ACCESS_LOGINS. Each row is an event of access,
+// after its length in 4 bytes.
+#pragma once
+
+#include "proto/model/access/access_event.h"
+
+// Takes a row off the front of *rest, into which the views point. ERR_INVALID or ERR_VERSION.
+int access_rows_take(struct bytes *rest, struct access_event *event_out) MUST_CHECK;
+
+// Returns the JSON key set that a source uses: its fixed keys, or else those in `rows`. It is empty
+// if there are none.
+struct bytes access_rows_keys(struct bytes rows, const struct access_event *source);
