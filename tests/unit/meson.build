@@ -206,6 +206,12 @@ unit_tests += {
     'dependencies': [frontend, text, model, base],
     'names': ['filter_set', 'message', 'packet', 'topic_filter'],
   },
+  'server/frontend/mqtt/pressed': {
+    'folder': 'server/frontend/mqtt',
+    'dependencies': [frontend, node, storage, replication, wire, model, base],
+    'names': ['mqtt_pressure'],
+    'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
+  },
 }
 
 unit_tests += {

@@ -5,14 +5,16 @@ import json
 from datetime import datetime
 from typing import Any
 
+from devices import meet
 from harness.browser import Browser
 from harness.cluster import Cluster
 from harness.http_requests import ask
 from harness.metrics import scrape
-from harness.mqtt import DISCONNECT, V311, Message, Mqtt, persistent
+from harness.mqtt import DISCONNECT, V311, Connection, Message, Mqtt, persistent
 from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 NOT_FOUND, PARTIAL = 5, 9
+NOT_AUTHORIZED = 0x87
 ALL = ("--produce", "**", "--read", "**")
 
 
@@ -182,6 +184,25 @@ def a_deletion_disconnects_at_any_node_and_needs_no_majority(folder: str) -> Non
         cluster[3].start()
         cluster.wait_ready()
         wait_states(cluster[2], {})
+
+
+@test
+def a_deletion_frees_the_client_id_for_other_rights_at_each_node(folder: str) -> None:
+    with Cluster(folder, 3) as cluster:
+        first = add_token(cluster[1], "first", "--read", "/a/**")
+        second = add_token(cluster[1], "second", "--read", "/b/**")
+        meet(*cluster.running())
+        for deleter in (1, 2, 3):
+            client_id = f"door{deleter}"
+            persistent(cluster[1].port, client_id, password=first).disconnect()
+            meet(*cluster.running())
+            cluster[deleter].weir("mqtt", "delete", client_id)
+            for visit, at in enumerate((2, 2, 3, 1, 2)):
+                door = persistent(cluster[at].port, client_id, password=second)
+                expect_equal(door.connack.has_session, visit > 0)
+                door.disconnect()
+            with Connection(cluster[1].port) as client:
+                expect_equal(client.connect(client_id, password=first).code, NOT_AUTHORIZED)
 
 
 @test

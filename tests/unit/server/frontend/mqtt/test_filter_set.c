@@ -91,6 +91,56 @@ START_TEST(a_filter_that_is_added_at_a_node_behind_the_cursor_starts_at_that_nod
 }
 END_TEST
 
+static bool wants_retained(const struct filter_set *set)
+{
+    return filter_set_find(set, bytes_of_text("a"))->options & FILTER_WANTS_RETAINED;
+}
+
+// The session's second record owes a retained value, and its third does not.
+START_TEST(a_retained_value_is_owed_until_a_later_record_has_sent_it)
+{
+    struct filter_set set;
+    struct stored stored[3] = {0};
+    filter_set_init(&set, &total_bytes, 1);
+    subscribe(&set, "a", 1, AT(1));
+    for (size_t i = 0; i < 3; i++) {
+        ck_assert_int_eq(version_vector_raise(&set.cursor, 1, i + 1), 0);
+        filter_set_find(&set, bytes_of_text("a"))->may_lack_retained = i == 1;
+        store(&set, &stored[i]);
+    }
+    for (size_t first = 0; first < 3; first += 2) {
+        filter_set_deinit(&set);
+        filter_set_init(&set, &total_bytes, 1);
+        ck_assert_int_eq(filter_set_merge(&set, &stored[first].record, 1, 1), FILTER_SET_MERGED);
+        int outcome = filter_set_merge(&set, &stored[1].record, 1, 1);
+        ck_assert(wants_retained(&set) == (first == 0));
+        ck_assert_int_eq(outcome, first == 0 ? FILTER_SET_MERGED : 0);
+    }
+    filter_set_deinit(&set);
+    for (size_t i = 0; i < 3; i++) {
+        buffer_deinit(&stored[i].room);
+    }
+}
+END_TEST
+
+START_TEST(a_filter_that_both_sides_have_subscribed_to_keeps_an_owed_retained_value)
+{
+    struct filter_set sets[2];
+    struct stored stored = {0};
+    for (uint16_t i = 0; i < 2; i++) {
+        filter_set_init(&sets[i], &total_bytes, 1);
+        subscribe(&sets[i], "a", i + 1, AT(1));
+    }
+    filter_set_find(&sets[1], bytes_of_text("a"))->may_lack_retained = true;
+    store(&sets[1], &stored);
+    ck_assert_int_eq(filter_set_merge(&sets[0], &stored.record, 1, 1), FILTER_SET_MERGED);
+    ck_assert(wants_retained(&sets[0]));
+    filter_set_deinit(&sets[0]);
+    filter_set_deinit(&sets[1]);
+    buffer_deinit(&stored.room);
+}
+END_TEST
+
 START_TEST(a_record_stops_before_the_oldest_delivery_that_is_not_acknowledged)
 {
     struct filter_set set;
@@ -321,6 +371,8 @@ int main(void)
     Suite *suite = suite_create("server/mqtt_filter_set");
     suite_add(suite, a_topic_matches_each_of_its_filters_once);
     suite_add(suite, a_filter_that_is_added_at_a_node_behind_the_cursor_starts_at_that_node_s_end);
+    suite_add(suite, a_retained_value_is_owed_until_a_later_record_has_sent_it);
+    suite_add(suite, a_filter_that_both_sides_have_subscribed_to_keeps_an_owed_retained_value);
     suite_add(suite, a_record_stops_before_the_oldest_delivery_that_is_not_acknowledged);
     suite_add(suite,
               a_session_that_returns_to_a_node_keeps_the_progress_that_it_has_made_elsewhere);
