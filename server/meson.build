@@ -415,6 +415,7 @@ frontend_sources = files(
   'frontend/mqtt/admission.c',
   'frontend/mqtt/broker.c',
   'frontend/mqtt/broker_turn.c',
+  'frontend/mqtt/budget.c',
   'frontend/mqtt/connection.c',
   'frontend/mqtt/delivery.c',
   'frontend/mqtt/device.c',

@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "server/frontend/mqtt/budget.h"
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/login.h"
 #include "server/frontend/mqtt/publishing.h"
@@ -56,6 +57,13 @@ static void take_will(struct device *device, const struct packet_connect *connec
         device_close_for_memory(device);
         return;
     }
+    if (!budget_allows(device, BUDGET_WILLS, device->will.length)) {
+        device_close(device, CODE_BUSY,
+                     "this node has no memory for more large wills: use a smaller will, or raise "
+                     "max_memory_mb");
+        return;
+    }
+    budget_count(device);
     device->will_events = (uint32_t)count;
     device->will_delay_s = connect->will_delay_s;
 }

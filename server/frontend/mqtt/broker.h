@@ -13,6 +13,15 @@ enum { MQTT_FEATURES = FEATURE_NUMBERS | FEATURE_GONE };
 
 enum { RECOVER_ALL = 0 }; // as a due time: also ends the connections that are open in their records
 
+// See budget.h.
+enum budget_kind {
+    BUDGET_MESSAGES, // that the service has not taken yet
+    BUDGET_WILLS,
+    BUDGET_RECORDS, // the copies that devices hold
+    BUDGET_ORPHANS,
+    BUDGET_KINDS_COUNT,
+};
+
 struct broker {
     struct resident resident;
     struct service *service;
@@ -51,6 +60,7 @@ struct broker {
     struct mqtt_shared *shared;
     struct mqtt_shared unshared;
     size_t filters_bytes;
+    size_t budget_bytes[BUDGET_KINDS_COUNT];
     struct buffer packets;          // scratch
     struct buffer subscription_ids; // scratch
 };

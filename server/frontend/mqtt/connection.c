@@ -7,6 +7,7 @@
 
 #include "server/frontend/mqtt/admission.h"
 #include "server/frontend/mqtt/broker_turn.h"
+#include "server/frontend/mqtt/budget.h"
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/device_turn.h"
 #include "server/frontend/mqtt/gate.h"
@@ -24,6 +25,7 @@ enum {
     PACKET_MS = 30000, // without a further byte of a packet that has begun
     STALL_MS = 60000,  // without a byte sent, unless the keep-alive is longer
     CLOSING_MS = 3000,
+    BUDGET_LOOK_MS = 50,
     ANSWER_BYTES_MAX = 256 * 1024, // then the client must read before it is read from
 };
 
@@ -202,10 +204,13 @@ static void take_connect(struct mqtt_connection *connection, const struct packet
         return;
     }
     struct broker *broker = broker_of(config->service, config->settings);
-    struct device *device = broker ? device_new(broker) : NULL;
+    bool is_crowded = broker && !budget_allows_connection(broker);
+    struct device *device = broker && !is_crowded ? device_new(broker) : NULL;
     if (!device) {
         session_close(session);
-        end_with(connection, CODE_BUSY, TEXT_NO_MEMORY);
+        end_with(connection, CODE_BUSY,
+                 is_crowded ? "this node is still storing the ends of many connections: try again"
+                            : TEXT_NO_MEMORY);
         return;
     }
     device->session = session;
@@ -280,6 +285,17 @@ static bool is_ending(const struct mqtt_connection *connection)
            (connection->device && connection->device->state >= DEVICE_CLOSING);
 }
 
+// A packet that waits stays with the network, which bounds those bytes.
+static bool must_wait(struct device *device, const struct packet *packet, size_t length)
+{
+    if (packet->type == PACKET_PUBLISH && !budget_allows(device, BUDGET_MESSAGES, length)) {
+        const struct instant now = service_now(device_service(device));
+        device_wake_at(device, instant_add(now, duration_ms(BUDGET_LOOK_MS)));
+        return true;
+    }
+    return false;
+}
+
 // Returns 0 or DEVICE_BUSY.
 static int take_bytes(struct mqtt_connection *connection, struct bytes bytes)
 {
@@ -296,7 +312,8 @@ static int take_bytes(struct mqtt_connection *connection, struct bytes bytes)
     if (err) {
         end_with(connection, refusal.code, refusal.why.text);
     } else if (device) {
-        return take_packet(device, &packet);
+        return must_wait(device, &packet, bytes.length) ? DEVICE_BUSY
+                                                        : take_packet(device, &packet);
     } else if (packet.type == PACKET_CONNECT) {
         take_connect(connection, &packet.connect);
     } else {
@@ -360,6 +377,7 @@ static int mqtt_feed(struct frontend *frontend, struct bytes bytes, struct insta
     }
     if (connection->device) {
         publishing_submit(connection->device);
+        budget_count(connection->device);
     }
     rest.length = is_ending(connection) ? 0 : rest.length;
     if (connection->device && (rest.length != connection->half_length || rest.data != bytes.data)) {

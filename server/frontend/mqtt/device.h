@@ -127,6 +127,7 @@ struct device {
     bool is_counted_as_ending;
     struct event_id recovered; // its record from an earlier run of this node; usually none
 
+    size_t budget_bytes[BUDGET_KINDS_COUNT]; // its part of the broker's
     struct filter_set filters;
     struct publishing publishing;
     struct delivery delivery;

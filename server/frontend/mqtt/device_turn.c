@@ -5,6 +5,7 @@
 
 #include "proto/base/hash.h"
 #include "server/frontend/mqtt/admission.h"
+#include "server/frontend/mqtt/budget.h"
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/ending.h"
 #include "server/frontend/mqtt/publishing.h"
@@ -62,6 +63,7 @@ void device_free(struct device *device)
     struct broker *broker = device->broker;
     device->state = DEVICE_DONE;
     publish_state(device);
+    budget_count(device);
     if (device->is_watched) {
         hash_table_remove(&broker->devices, &device->node);
     }
@@ -117,6 +119,7 @@ void device_release(struct device *device)
     device->output = NULL;
     list_append(&device->broker->orphans, &device->link);
     session_set_resident(device->session, device);
+    budget_count(device);
 }
 
 static void take_items(struct device *device)
@@ -211,4 +214,5 @@ void device_turn(struct device *device)
         publishing_submit(device);
     }
     publish_state(device);
+    budget_count(device);
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "server/frontend/mqtt/budget.h"
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/login.h"
 #include "server/frontend/mqtt/record_writing.h"
@@ -81,11 +82,13 @@ void records_take(struct device *device, const struct mqtt_event *read)
         return;
     }
     struct bytes encoded = read->event.encoded;
-    struct held_record *held = malloc(sizeof *held + encoded.length);
+    bool is_allowed = budget_allows(device, BUDGET_RECORDS, encoded.length);
+    struct held_record *held = is_allowed ? malloc(sizeof *held + encoded.length) : NULL;
     if (!held) {
         device_close_for_memory(device);
         return;
     }
+    held->length = encoded.length;
     memcpy(held->event, encoded.data, encoded.length);
     encoded.data = held->event;
     struct event copy;
@@ -94,6 +97,7 @@ void records_take(struct device *device, const struct mqtt_event *read)
     assert(err == 0);
     list_init(&held->link);
     hold_record(records, held);
+    budget_count(device);
 }
 
 // --- Loading -----------------------------------------------------------------------------------

@@ -7,6 +7,7 @@
 struct held_record {
     struct list_node link;
     struct session_record record;
+    size_t length;
     uint8_t event[];
 };
 
