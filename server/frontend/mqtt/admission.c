@@ -140,6 +140,9 @@ static const struct session_record *find_predecessor(struct device *device)
         } else if (!foreign && !(own && login_may_take_over(&own->login, &record->login))) {
             foreign = record;
         }
+        if (record->state == RECORD_DELETED) {
+            break;
+        }
     }
     uint16_t actor = service_actor(device_service(device));
     if (foreign && is_in_use(device, foreign) &&

@@ -49,17 +49,23 @@ const struct session_record *records_next_held(const struct device *device,
     return link == head ? NULL : &held_of(link)->record;
 }
 
+// A deletion also ends the records of other nodes, so only another deletion replaces it.
+static bool replaces(const struct session_record *record, const struct session_record *other)
+{
+    return record->id.actor == other->id.actor && record->id.counter >= other->id.counter &&
+           (record->state == RECORD_DELETED || other->state != RECORD_DELETED);
+}
+
 // Takes the record, which replaces an earlier one of its node. The list has the newest first.
 static void hold_record(struct records *records, struct held_record *held)
 {
     LIST_FOR_EACH(&records->held, link)
     {
-        const struct event_id other = held_of(link)->record.id;
-        if (other.actor == held->record.id.actor && other.counter >= held->record.id.counter) {
+        if (replaces(&held_of(link)->record, &held->record)) {
             free(held);
             return;
         }
-        if (other.actor == held->record.id.actor) {
+        if (replaces(&held->record, &held_of(link)->record)) {
             list_remove(link);
             free(held_of(link));
         }
