@@ -13,6 +13,7 @@
 #include "server/frontend/mqtt/gate.h"
 #include "server/frontend/mqtt/publishing.h"
 #include "server/frontend/mqtt/records.h"
+#include "server/frontend/mqtt/retained.h"
 #include "server/frontend/mqtt/subscribing.h"
 #include "server/session/access/token_limit.h"
 #include "server/session/node_facts.h"
@@ -454,8 +455,9 @@ static struct instant mqtt_deadline(const struct frontend *frontend)
     if (connection->is_over || needs_turn) {
         return AT_ONCE;
     }
-    return instant_earlier(connection->close_by, instant_earlier(silence_deadline(connection),
-                                                                 stall_deadline(connection)));
+    struct instant at = instant_earlier(silence_deadline(connection), stall_deadline(connection));
+    at = instant_earlier(at, connection->close_by);
+    return device ? instant_earlier(at, retained_deadline(device)) : at;
 }
 
 static int mqtt_tick(struct frontend *frontend, struct instant now)

@@ -185,7 +185,7 @@ bool delivery_take_item(struct device *device, struct session_item *item)
     } else if (head->id == delivery->tail.id) {
         take_tail_item(device, item);
     } else {
-        mqtt_reader_take(&delivery->retained, item);
+        retained_take_item(device, item);
     }
     return true;
 }
@@ -266,6 +266,8 @@ static bool has_room(const struct device *device)
 static void send_events(struct device *device, struct mqtt_reader *reader, int64_t *work)
 {
     bool is_tail = reader == &device->delivery.tail;
+    struct version_vector *passed =
+        is_tail ? &device->filters.cursor : &device->delivery.retained_passed;
     uint64_t now_ms = service_wall_ms(device_service(device));
     struct mqtt_event read;
     while (*work > 0 && has_room(device) && !(is_tail && retained_holds_tail(device)) &&
@@ -274,8 +276,7 @@ static void send_events(struct device *device, struct mqtt_reader *reader, int64
         if (!(is_tail ? send_live : retained_send)(device, &read, now_ms)) {
             break;
         }
-        if (is_tail &&
-            version_vector_raise(&device->filters.cursor, read.id.actor, read.id.counter)) {
+        if (version_vector_raise(passed, read.id.actor, read.id.counter)) {
             device_close_for_memory(device);
         }
         mqtt_reader_pass(reader, device->session, &read);

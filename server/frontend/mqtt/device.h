@@ -52,6 +52,10 @@ struct delivery {
     bool has_caught_up; // the tail has, with its block
 
     struct mqtt_reader retained;
+    struct version_vector retained_passed; // a paused read goes on after these events,
+    struct version_vector retained_end;    // and up to these
+    struct instant pause_at;               // if the reader still has its block then
+    bool is_paused;
     bool wants_retained; // some filter does
     bool may_lack_retained;
     bool has_late_starts;      // a late record may have moved the filters past newer values

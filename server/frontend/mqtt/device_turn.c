@@ -10,6 +10,7 @@
 #include "server/frontend/mqtt/ending.h"
 #include "server/frontend/mqtt/publishing.h"
 #include "server/frontend/mqtt/records.h"
+#include "server/frontend/mqtt/retained.h"
 #include "server/session/node_facts.h"
 #include "server/session/readiness.h"
 
@@ -196,6 +197,7 @@ void device_turn(struct device *device)
 {
     int64_t work = TURN_WORK;
     check_node(device);
+    retained_pause_if_slow(device);
     do {
         take_items(device);
         advance_opening(device);

@@ -16,6 +16,7 @@
 enum {
     DOUBTED_BYTES_MAX = 256 * 1024,
     CHECK_DELAY_MS = 100,
+    PAUSE_AFTER_MS = 2000,
 };
 
 struct doubt {
@@ -39,6 +40,8 @@ static void drop_doubts(struct delivery *delivery)
 void retained_deinit(struct device *device)
 {
     mqtt_reader_close(&device->delivery.retained, device->session);
+    version_vector_deinit(&device->delivery.retained_passed);
+    version_vector_deinit(&device->delivery.retained_end);
     drop_doubts(&device->delivery);
 }
 
@@ -46,7 +49,7 @@ bool retained_holds_tail(const struct device *device)
 {
     const struct delivery *delivery = &device->delivery;
     return delivery->wants_retained || mqtt_reader_is_open(&delivery->retained) ||
-           delivery->doubted_bytes >= DOUBTED_BYTES_MAX;
+           delivery->is_paused || delivery->doubted_bytes >= DOUBTED_BYTES_MAX;
 }
 
 // --- Doubts ------------------------------------------------------------------------------------
@@ -112,7 +115,8 @@ static size_t list_wanted(const struct device *device, struct bytes *texts)
     size_t count = 0;
     for (const struct mqtt_filter *filter = filter_set_next(&device->filters, NULL); filter;
          filter = filter_set_next(&device->filters, filter)) {
-        if (filter->options & FILTER_WANTS_RETAINED) {
+        if (device->delivery.is_paused ? filter->is_reading_retained
+                                       : filter->options & FILTER_WANTS_RETAINED) {
             texts[count++] = mqtt_filter_text(filter);
         }
     }
@@ -129,6 +133,27 @@ static size_t list_doubted(const struct device *device, struct bytes *texts)
         texts[count++] = bytes_of(doubt->topic, doubt->length);
     }
     return count;
+}
+
+// Outcomes as session_submit. The tail brings the values that are stored after the first part.
+static int submit_read(struct device *device, struct request *request)
+{
+    struct delivery *delivery = &device->delivery;
+    __attribute__((cleanup(buffer_deinit))) struct buffer start = {0};
+    __attribute__((cleanup(buffer_deinit))) struct buffer end = {0};
+    if (delivery->is_paused) {
+        if (version_vector_encode(&delivery->retained_passed, &start) ||
+            version_vector_encode(&delivery->retained_end, &end)) {
+            return ERR_MEMORY;
+        }
+        request->subscribe.start = START_AT_CURSOR;
+        request->subscribe.start_cursor = buffer_bytes(&start);
+        request->subscribe.end = END_CURSOR;
+        request->subscribe.end_cursor = buffer_bytes(&end);
+    } else if (broker_copy_end(device->broker, &delivery->retained_end)) {
+        return ERR_MEMORY;
+    }
+    return mqtt_reader_open(&delivery->retained, device->session, request);
 }
 
 // Outcomes as session_submit. The reader stays closed if there is nothing to read.
@@ -153,7 +178,7 @@ static int open_read(struct device *device, bool is_check)
         .subscribe = {.entries_count = entries.count, .end = END_NOW, .is_latest = true},
     };
     memcpy(request.subscribe.entries, entries.entries, entries.count * sizeof *entries.entries);
-    return mqtt_reader_open(&device->delivery.retained, device->session, &request);
+    return submit_read(device, &request);
 }
 
 static void mark_reading(struct device *device)
@@ -185,19 +210,50 @@ static bool is_check_due(struct device *device)
 void retained_open(struct device *device)
 {
     struct delivery *delivery = &device->delivery;
-    bool is_check = !delivery->wants_retained;
+    bool is_check = delivery->is_paused ? delivery->is_checking : !delivery->wants_retained;
     if (mqtt_reader_is_open(&delivery->retained) || (is_check && !is_check_due(device))) {
         return;
+    }
+    if (!delivery->is_paused) {
+        version_vector_deinit(&delivery->retained_passed);
     }
     int outcome = open_read(device, is_check);
     if (outcome < 0) {
         device_close_for_memory(device);
+    } else if (outcome == 0 && delivery->is_paused) {
+        delivery->is_paused = false;
     } else if (outcome == 0 && !is_check) {
         mark_reading(device);
     } else if (outcome == 0 && !mqtt_reader_is_open(&delivery->retained)) {
         drop_doubts(delivery);
     }
     delivery->is_checking = is_check;
+}
+
+void retained_take_item(struct device *device, struct session_item *item)
+{
+    if (item->block) {
+        device->delivery.pause_at =
+            instant_add(service_now(device_service(device)), duration_ms(PAUSE_AFTER_MS));
+    }
+    mqtt_reader_take(&device->delivery.retained, item);
+}
+
+struct instant retained_deadline(const struct device *device)
+{
+    const struct delivery *delivery = &device->delivery;
+    bool may_pause =
+        delivery->retained.block && !delivery->retained.has_ended && !delivery->is_paused;
+    return may_pause ? delivery->pause_at : INSTANT_NEVER;
+}
+
+// An open read keeps a table of its topics, and all reads of the node share the memory for those.
+void retained_pause_if_slow(struct device *device)
+{
+    if (instant_reached(retained_deadline(device), service_now(device_service(device)))) {
+        device->delivery.is_paused = true;
+        mqtt_reader_stop(&device->delivery.retained, device->session);
+    }
 }
 
 static bool has_passed(const struct filter_set *set, const struct mqtt_filter *filter,
@@ -255,12 +311,13 @@ void retained_settle(struct device *device)
     struct delivery *delivery = &device->delivery;
     if (mqtt_reader_is_done(&delivery->retained)) {
         mqtt_reader_close(&delivery->retained, device->session);
-        if (delivery->is_checking) {
+        if (delivery->is_checking && !delivery->is_paused) {
             drop_doubts(delivery);
         }
     }
     if (!delivery->may_lack_retained || mqtt_reader_is_open(&delivery->retained) ||
-        delivery->doubted.count > 0 || device->filters.window.retained_count > 0) {
+        delivery->is_paused || delivery->doubted.count > 0 ||
+        device->filters.window.retained_count > 0) {
         return;
     }
     for (struct mqtt_filter *filter = filter_set_next(&device->filters, NULL); filter;

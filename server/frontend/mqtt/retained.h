@@ -20,3 +20,11 @@ bool retained_send(struct device *device, const struct mqtt_event *read, uint64_
 
 // Ends a read that is done, and notes when the client has all values.
 void retained_settle(struct device *device);
+
+// Takes an item of the read.
+void retained_take_item(struct device *device, struct session_item *item);
+
+// Stops the read if the client has not taken its block by the deadline, which may be INSTANT_NEVER.
+// retained_open continues the read after that block.
+struct instant retained_deadline(const struct device *device);
+void retained_pause_if_slow(struct device *device);
