@@ -160,6 +160,7 @@ static void close_devices(struct resident *resident)
          node = hash_table_walk(devices, node)) {
         struct device *device = container_of(node, struct device, node);
         device_close(device, device_code_of(device, WIRE_SHUTTING_DOWN), TEXT_NODE_STOPPING);
+        device_wake(device); // it may be waiting to retry its last record
     }
 }
 

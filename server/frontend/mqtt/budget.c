@@ -32,7 +32,8 @@ void budget_count(struct device *device)
         bytes[BUDGET_WILLS] = device->will.length > ALLOWANCE_BYTES ? device->will.length : 0;
         bytes[BUDGET_RECORDS] = held_bytes(device);
     }
-    if (device->state != DEVICE_DONE && !device->output) {
+    // A full node must still take connections, so the devices that wait for space do not count.
+    if (device->state != DEVICE_DONE && !device->output && !device_retries_ending(device)) {
         bytes[BUDGET_ORPHANS] = sizeof *device + SESSION_BYTES + device->texts.capacity +
                                 device->publishing.answers.capacity;
     }

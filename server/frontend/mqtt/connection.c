@@ -235,11 +235,14 @@ static void take_disconnect(struct device *device, const struct packet *packet)
                      "DISCONNECT cannot give an expiry to a session that had none in CONNECT");
         return;
     }
+    device->has_changed_at_end =
+        disconnect->has_session_expiry || (packet->code == CODE_SUCCESS && device->will_events > 0);
     if (disconnect->has_session_expiry) {
         device->expiry_s = MIN(disconnect->session_expiry_s, SESSION_EXPIRY_S_MAX);
     }
     if (packet->code == CODE_SUCCESS) {
         device->will_events = 0;
+        buffer_deinit(&device->will);
     }
     device_close(device, CODE_SUCCESS, NULL);
 }

@@ -126,6 +126,7 @@ struct device {
     uint32_t will_events;
     uint32_t will_delay_s;
     bool is_will_sent;
+    bool has_changed_at_end;    // DISCONNECT has cancelled the will, or has set the expiry
     struct instant waits_until; // DEVICE_WAITING
     bool has_waited;
     bool is_counted_as_ending;
@@ -146,6 +147,12 @@ static inline struct service *device_service(const struct device *device)
 static inline bool device_is_persistent(const struct device *device)
 {
     return device->expiry_s > 0;
+}
+
+// Whether its last record could not be stored, and it waits to try again.
+static inline bool device_retries_ending(const struct device *device)
+{
+    return device->state == DEVICE_ENDING && device->records.need == RECORD_WANTED;
 }
 
 // Copies the texts. ERR_MEMORY.

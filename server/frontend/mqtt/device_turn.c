@@ -144,7 +144,8 @@ static void wait_for_predecessor(struct device *device)
         admission_register(device);
     } else if (!instant_reached(device->waits_until, now)) {
         device_wake_at(device, device->waits_until);
-    } else if (atomic_load(endings_of(device)) > 0 && !instant_reached(latest, now)) {
+    } else if (atomic_load(endings_of(device)) > 0 && !instant_reached(latest, now) &&
+               !service_is_full(device_service(device))) {
         device_wake_at(device, instant_add(now, duration_ms(PREDECESSOR_LOOK_MS)));
     } else {
         device->has_waited = true;

@@ -9,8 +9,10 @@
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/login.h"
 #include "server/frontend/mqtt/publishing.h"
+#include "server/frontend/mqtt/record_writing.h"
 #include "server/frontend/mqtt/records.h"
 #include "server/session/node_facts.h"
+#include "server/session/readiness.h"
 
 // If the clock has gone back by more than the delay, the will does not wait for it to catch up.
 uint64_t ending_will_due_ms(uint64_t ended_ms, uint32_t will_delay_s, uint32_t expiry_s,
@@ -104,10 +106,33 @@ void ending_recover(struct device *device)
     }
 }
 
+// The recovery would find the record from before the DISCONNECT, so the device stays and tries
+// again. A full node stores no first record, so the number of these devices does not grow.
+static void retry_write(struct device *device)
+{
+    struct service *service = device_service(device);
+    bool is_due = device_retries_ending(device) &&
+                  (instant_reached(device->records.due, service_now(service)) ||
+                   readiness_is_stopping(service));
+    if (is_due && !service_is_full(service)) {
+        device->is_will_sent = false;
+        begin_write(device, service_wall_ms(service));
+    } else if (readiness_is_stopping(service)) {
+        give_up(device);
+    } else {
+        if (is_due || !device_retries_ending(device)) {
+            record_postpone(device);
+        }
+        device_wake_at(device, device->records.due);
+    }
+}
+
 void ending_advance(struct device *device)
 {
     if (device->is_superseded) {
         device->state = DEVICE_DONE;
+    } else if (device->publishing.has_failed && device->has_changed_at_end) {
+        retry_write(device);
     } else if (device->publishing.has_failed) {
         give_up(device);
     } else if (device->records.need != RECORD_NEEDED && publishing_is_idle(&device->publishing)) {
