@@ -297,7 +297,9 @@ static bool must_wait(struct device *device, const struct packet *packet, size_t
         device_wake_at(device, instant_add(now, duration_ms(BUDGET_LOOK_MS)));
         return true;
     }
-    return false;
+    // A denial may be temporary, so the device's next turn ends the connection without a refusal.
+    return (packet->type == PACKET_PUBLISH || packet->type == PACKET_SUBSCRIBE) &&
+           session_denial(device->session);
 }
 
 // Returns 0 or DEVICE_BUSY.
