@@ -191,6 +191,7 @@ struct merge {
     struct version_vector seen;
     struct event_id new_dot; // for the filters that both sides have changed
     bool needs_new_dot;
+    bool owes_more; // retained values
 };
 
 static void merge_deinit(struct merge *merge)
@@ -209,10 +210,28 @@ static int merge_both(struct merge *merge, struct mqtt_filter *own, uint8_t opti
         return ERR_MEMORY;
     }
     version_vector_cut(&own->start, position);
-    filter_set_change(merge->set, own, own->options | (options & FILTER_QOS_1),
+    filter_set_change(merge->set, own,
+                      own->options | (options & (FILTER_QOS_1 | FILTER_WANTS_RETAINED)),
                       own->subscription_id, merge->new_dot);
     merge->needs_new_dot = true;
     return 0;
+}
+
+// A record that is behind the filter may owe retained values that a later connection has sent.
+static int merge_progress(struct merge *merge, struct mqtt_filter *own, uint8_t options,
+                          const struct version_vector *position)
+{
+    if (options & ~own->options & FILTER_WANTS_RETAINED) {
+        OWNED_VECTOR done = {0};
+        if (copy_acknowledged(merge->set, &done) || version_vector_merge(&done, &own->start)) {
+            return ERR_MEMORY;
+        }
+        if (!version_vector_includes(&done, position) || version_vector_equal(&done, position)) {
+            own->options |= FILTER_WANTS_RETAINED;
+            merge->owes_more = true;
+        }
+    }
+    return version_vector_merge(&own->start, position);
 }
 
 static int merge_filter(struct merge *merge, const struct record_filter *theirs)
@@ -228,7 +247,7 @@ static int merge_filter(struct merge *merge, const struct record_filter *theirs)
         return ERR_MEMORY;
     }
     if (own && event_id_compare(own->dot, theirs->dot) == 0) {
-        return version_vector_merge(&own->start, &position);
+        return merge_progress(merge, own, theirs->options, &position);
     }
     if (version_vector_covers(&set->seen, theirs->dot)) {
         return 0;
@@ -289,7 +308,7 @@ int filter_set_merge(struct filter_set *set, const struct session_record *record
         (merge.needs_new_dot && version_vector_raise(&set->seen, actor, merge.new_dot.counter))) {
         return ERR_MEMORY;
     }
-    return has_changes ? FILTER_SET_MERGED : 0;
+    return has_changes || merge.owes_more ? FILTER_SET_MERGED : 0;
 }
 
 int filter_set_discard(struct filter_set *set, const struct session_record *record)

@@ -93,7 +93,7 @@ int filter_set_make_dot(struct filter_set *set, uint16_t actor, uint64_t now_ms,
 
 // Takes over the record's progress, and the changes that the set does not know. That can make a dot
 // of this actor, so the set must have the actor's own last record before any other. Returns
-// FILTER_SET_MERGED if there were such changes, 0, or ERR_MEMORY.
+// FILTER_SET_MERGED if there were such changes or owed retained values, 0, or ERR_MEMORY.
 enum { FILTER_SET_MERGED = 1 };
 int filter_set_merge(struct filter_set *set, const struct session_record *record, uint16_t actor,
                      uint64_t now_ms) MUST_CHECK;
