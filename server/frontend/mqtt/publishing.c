@@ -213,6 +213,7 @@ void publishing_submit(struct device *device)
     bool is_due = record_is_due(device, now);
     bool has_record = is_due && !awaits_first_record(device);
     if (!has_record && publishing->events_count == 0 && publishing->answers.length == 0) {
+        drop_next(publishing); // a record that had to wait may no longer be due
         return;
     }
     publishing->is_saturated = true;
