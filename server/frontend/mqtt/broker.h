@@ -5,6 +5,7 @@
 #include "proto/base/list.h"
 #include "server/frontend/mqtt/reader.h"
 #include "server/frontend/mqtt/settings.h"
+#include "server/session/access/token_log.h"
 #include "server/session/resident.h"
 #include "server/session/timer.h"
 
@@ -61,6 +62,7 @@ struct broker {
     struct mqtt_shared unshared;
     size_t filters_bytes;
     size_t budget_bytes[BUDGET_KINDS_COUNT];
+    struct token_log filters_log;
     struct buffer packets;          // scratch
     struct buffer subscription_ids; // scratch
 };

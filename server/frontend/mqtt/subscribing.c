@@ -1,5 +1,7 @@
 #include "server/frontend/mqtt/subscribing.h"
 
+#include <inttypes.h>
+
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/publishing.h"
 #include "server/frontend/mqtt/topic_filter.h"
@@ -158,6 +160,18 @@ static int apply_packet(struct filter_change *change, const struct packet *packe
     return 0;
 }
 
+static void log_refusal(struct device *device, const char *why)
+{
+    uint64_t suppressed = 0;
+    if (token_log_take_line(device_service(device), &device->broker->filters_log,
+                            TOKEN_LOG_LINES_PER_MINUTE, &suppressed) == 0) {
+        return;
+    }
+    struct reason text;
+    reason_set(&text, 0, "%s (%" PRIu64 " earlier refusals were not logged)", why, suppressed);
+    device_log(device, suppressed > 0 ? text.text : why);
+}
+
 // A persistent session's answer waits for its record, but a full node lets it repeat its filters.
 // That needs all records, because the client may have unsubscribed at a node that is out of reach.
 static void answer_packet(const struct filter_change *change, const struct packet *packet)
@@ -166,7 +180,7 @@ static void answer_packet(const struct filter_change *change, const struct packe
     bool is_persistent = device_is_persistent(device);
     const char *why = change->refusal.code != CODE_SUCCESS ? change->refusal.why.text : NULL;
     if (why) {
-        device_log(device, why);
+        log_refusal(device, why);
     }
     struct buffer *out = is_persistent ? &device->publishing.answers : &device->broker->packets;
     int err = packet_append_codes(
