@@ -6,6 +6,7 @@ fuzz_node = declare_dependency(sources: files('fuzz_node.c'), dependencies: [fro
 fuzz_targets = {
   'access_event': [model],
   'archive_file': [cli],
+  'authority': [login],
   'backup_object': [text],
   'chunk': [model],
   'client': [client_core],
@@ -16,6 +17,9 @@ fuzz_targets = {
   'frame': [wire],
   'glob': [model],
   'http': [fuzz_node],
+  'jwt': [login],
+  'key_set': [login],
+  'login_terms': [model],
   'member_event': [model],
   'mqtt': [fuzz_node],
   'mqtt_codec': [frontend, text],

@@ -35,8 +35,10 @@ unit_tests += {
       'access/access_event',
       'access/access_fold',
       'access/client_row',
+      'access/login_terms',
       'access/rights',
       'access/rights_text',
+      'access/token',
       'cluster/alarm',
       'cluster/cluster_row',
       'cluster/member_event',
@@ -101,6 +103,23 @@ unit_tests += {
       'proto/wire/sample_reply.c',
       'proto/wire/sample_peer.c',
     ),
+  },
+}
+
+unit_tests += {
+  'proto/login': {
+    'dependencies': [
+      login,
+      libcrypto,
+      threads,
+      dependency('jansson'),
+      declare_dependency(
+        compile_args: '-DVECTORS_FILE="' + meson.project_source_root() / 'tests/data/jwts.json"',
+      ),
+    ],
+    'names': ['authority', 'jwt', 'key_set'],
+    'sources': files('proto/login/sample_certificate.c'),
+    'suites': ['threads'],
   },
 }
 

@@ -224,9 +224,66 @@ START_TEST(all_nodes_come_to_the_same_table)
 }
 END_TEST
 
+// Returns whether the fold says that logins may have changed.
+static bool add_named(struct access_fold *fold, enum access_event_kind kind, uint8_t about,
+                      uint64_t counter)
+{
+    const struct access_event event = {
+        .kind = kind,
+        .id = {.counter = counter, .actor = 1},
+        .about = {{about}},
+        .name = bytes_of_text("shop"),
+        .rights = bytes_of_text("l"),
+    };
+    uint64_t before = fold->logins_version;
+    ck_assert_int_eq(access_fold_add(fold, &event), 0);
+    return fold->logins_version > before;
+}
+
+START_TEST(blocks_and_keys_are_not_found_by_name)
+{
+    struct access_fold fold = {0};
+    for (enum access_event_kind kind = ACCESS_TRUSTED; kind <= ACCESS_KEYS; kind++) {
+        add_named(&fold, kind, (uint8_t)kind, kind);
+    }
+    struct access_event event;
+    uint32_t next = 0;
+    for (enum access_event_kind kind = ACCESS_TRUSTED; kind <= ACCESS_RULED; kind++) {
+        ck_assert(access_fold_next_named(&fold, bytes_of_text("shop"), &next, &event));
+        ck_assert_int_eq(event.kind, kind);
+    }
+    ck_assert(!access_fold_next_named(&fold, bytes_of_text("shop"), &next, &event));
+    ck_assert(!access_fold_next(&fold, ACCESS_GRANTED, &(uint32_t){0}, &event));
+    ck_assert(!access_fold_next(&fold, ACCESS_SWITCHED_ON, &(uint32_t){0}, &event));
+    access_fold_deinit(&fold);
+}
+END_TEST
+
+START_TEST(the_latest_event_of_logins_holds_until_an_end)
+{
+    const enum access_event_kind kind = _i;
+    struct access_fold fold = {0};
+    ck_assert(!add_named(&fold, ACCESS_GRANTED, 1, 1) && !add_named(&fold, ACCESS_ENDED, 1, 2));
+    ck_assert(add_named(&fold, kind, 2, 3) && add_named(&fold, kind, 2, 6));
+    add_named(&fold, kind, 2, 4);
+    struct access_event event;
+    uint32_t next = 0;
+    ck_assert(access_fold_next(&fold, kind, &next, &event));
+    ck_assert(event.id.counter == 6 && bytes_equal(event.rights, bytes_of_text("l")));
+    ck_assert(!access_fold_next(&fold, kind, &next, &event));
+    ck_assert(add_named(&fold, ACCESS_ENDED, 2, 5));
+    add_named(&fold, kind, 2, 7);
+    ck_assert_uint_eq(fold.count, 0);
+    access_fold_deinit(&fold);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("access_fold");
     suite_add(suite, all_nodes_come_to_the_same_table);
+    suite_add(suite, blocks_and_keys_are_not_found_by_name);
+    suite_add_loop(suite, the_latest_event_of_logins_holds_until_an_end, ACCESS_TRUSTED,
+                   ACCESS_KEYS + 1);
     return check_main(suite);
 }
