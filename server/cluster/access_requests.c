@@ -4,37 +4,23 @@
 // that do not.
 //
 // A change of a token is checked against the fold, and copies from it the parts that it does not
-// name. So it waits until the fold has this node's earlier changes of that token.
+// name. So it waits until the fold has this node's earlier changes of that token. Sources, rules
+// and blocks depend on each other, so their changes wait for all earlier changes of logins.
 
 #include <stdarg.h>
 #include <stdlib.h>
 
-#include "proto/base/hmac.h"
 #include "proto/base/message.h"
-#include "proto/model/access/derived_token.h"
-#include "proto/model/access/rights_text.h"
 #include "proto/model/events/event.h"
 #include "replication/fitness.h"
 #include "replication/spread.h"
-#include "server/cluster/cluster_state.h"
+#include "server/cluster/access_change.h"
+#include "server/cluster/access_rows.h"
 #include "server/session/access/audit.h"
 
 enum {
-    SEED_AGAIN_MS = 10000,         // after a failure
-    EVENTS_MAX = CHUNK_EVENTS_MAX, // of one change
-};
-
-struct access_change {
-    struct list_node link;
-    struct cluster *cluster;
-    struct call *call; // NULL: the change is of admin_token_file
-    struct buffer events;
-    uint32_t events_count;
-    struct append append;
-    struct append_run run;
-    struct event_id last; // of its events, once they are durable; none: they are in the store
-    struct timer timer;   // then it is answered, even if members do not know it
-    char dropped[RIGHTS_SUMMARY_SIZE]; // the rights that the token loses
+    SEED_AGAIN_MS = 10000,       // after a failure
+    ENDS_MAX = CHUNK_EVENTS_MAX, // of one name, or of ONs
 };
 
 // --- Answers -----------------------------------------------------------------------------------
@@ -81,9 +67,9 @@ static bool is_told_to_close(const struct cluster *cluster, const struct replica
 }
 
 // "; 2 of 3 members know it. Until they are connected, these do not: actor 3 (db3:3000)"
-// Returns whether all members know it.
-static bool say_who_knows(const struct cluster *cluster, struct event_id id, bool is_removal,
-                          struct buffer *out)
+// `consequence` follows "do not". Returns whether all members know it.
+static bool say_who_knows(const struct cluster *cluster, struct event_id id,
+                          const char *consequence, struct buffer *out)
 {
     struct member_names others = {0};
     struct member_names full = {0};
@@ -101,8 +87,7 @@ static bool say_who_knows(const struct cluster *cluster, struct event_id id, boo
         say_more(out, "; %u of %u members know it", members - missing, members);
     }
     if (others.count > 0) {
-        say_more(out, ". Until they are connected, these do not%s: ",
-                 is_removal ? ", and accept the token" : "");
+        say_more(out, ". Until they are connected, these do not%s: ", consequence);
         (void)!buffer_append(out, buffer_bytes(&others.text));
     }
     if (full.count > 0) {
@@ -145,7 +130,8 @@ static bool is_switch(const struct request_access *request)
     return request->which == ACCESS_ON || request->which == ACCESS_OFF;
 }
 
-// The next that holds of what the request names: tokens, or the ONs; *next is 0 at first.
+// The next that holds of what the request names: tokens, sources and rules, or the ONs; *next is 0
+// at first.
 static bool next_named(const struct cluster *cluster, const struct request_access *request,
                        uint32_t *next, struct access_event *event_out)
 {
@@ -154,79 +140,97 @@ static bool next_named(const struct cluster *cluster, const struct request_acces
                               : access_fold_next_named(fold, request->name, next, event_out);
 }
 
-// Sets the token's expiry, and returns its parts, as the request changes them. The parts that the
-// request does not name stay.
-static struct access_grant change_token(const struct request_access *request,
-                                        struct access_event *token)
+// Returns the kind of the thing that the request is about. If a name has several kinds, a source
+// comes first, so that its removal takes its rules along.
+static enum access_event_kind kind_of(const struct cluster *cluster,
+                                      const struct request_access *request)
 {
-    struct access_grant grant = access_grant_of(token->rights);
-    struct access_grant asked = access_grant_of(request->rights);
-    if (asked.rights.length > 0) {
-        grant.rights = asked.rights;
+    if (is_switch(request)) {
+        return ACCESS_SWITCHED_ON;
     }
-    if (asked.has_limit) {
-        grant.connections_max = asked.connections_max;
+    if (request->which == ACCESS_BLOCK || request->which == ACCESS_UNBLOCK) {
+        return ACCESS_BLOCKED;
     }
-    if (request->expires_ms != ACCESS_SAME_EXPIRY) {
-        token->expires_ms = request->expires_ms;
+    if (request->which == ACCESS_TRUST) {
+        return ACCESS_TRUSTED;
     }
-    return grant;
+    if (request->which == ACCESS_ADD) {
+        return access_grant_of(request->rights).has_terms ? ACCESS_RULED : ACCESS_GRANTED;
+    }
+    enum access_event_kind kind = ACCESS_GRANTED;
+    struct access_event event;
+    uint32_t next = 0;
+    while (kind != ACCESS_TRUSTED && next_named(cluster, request, &next, &event)) {
+        kind = event.kind == ACCESS_GRANTED ? kind : event.kind;
+    }
+    return kind;
 }
 
-// ERR_MEMORY.
-static int encode_grant(const struct access_grant *grant, struct buffer *out)
+// Checks that the name is free or taken, as the request needs it, and gives its first event.
+static enum wire_error check_name(const struct cluster *cluster,
+                                  const struct request_access *request, uint64_t now_ms,
+                                  struct access_event *named_out, struct reason *reason)
 {
-    if (buffer_append(out, grant->rights) || (grant->key && access_key_append(out, grant->key))) {
-        return ERR_MEMORY;
+    const int length = (int)request->name.length;
+    const char *name = (const char *)request->name.data;
+    bool is_new = request->which == ACCESS_ADD || request->which == ACCESS_TRUST;
+    uint32_t next = 0;
+    bool is_taken = next_named(cluster, request, &next, named_out);
+    if (is_new && is_taken) {
+        bool has_expired = named_out->expires_ms != 0 && named_out->expires_ms <= now_ms;
+        reason_set(reason, 0,
+                   "there is a %s %.*s already%s: change or remove it, or choose another name",
+                   access_kind_noun(named_out->kind), length, name,
+                   has_expired ? ", which has expired" : "");
+        return WIRE_EXISTS;
     }
-    return grant->connections_max > 0 ? access_limit_append(out, grant->connections_max) : 0;
+    if (!is_new && !is_taken) {
+        bool has_terms = access_grant_of(request->rights).has_terms;
+        reason_set(reason, 0, "there is no %s %.*s", has_terms ? "rule or source" : "token", length,
+                   name);
+        return WIRE_NOT_FOUND;
+    }
+    struct access_event other;
+    while (request->which == ACCESS_CHANGE && next_named(cluster, request, &next, &other)) {
+        if (other.kind != named_out->kind) {
+            reason_set(reason, 0,
+                       "members that were cut off have given the name %.*s to both a %s and a %s: "
+                       "remove it, and add each under its own name",
+                       length, name, access_kind_noun(named_out->kind),
+                       access_kind_noun(other.kind));
+            return WIRE_INVALID_ARGUMENT;
+        }
+    }
+    if (is_new) {
+        *named_out = (struct access_event){0};
+    }
+    return 0;
 }
 
-static enum wire_error check_token(const struct cluster *cluster,
+static enum wire_error check_named(const struct cluster *cluster, enum access_event_kind kind,
                                    const struct request_access *request, struct reason *reason)
 {
     const struct node_env *env = &cluster->service->env;
-    bool is_new = request->which == ACCESS_ADD;
-    struct access_event token = {0};
-    struct rights rights;
-    uint32_t next = 0;
+    const uint64_t now_ms = env->wall_ms(env->context);
     if (!access_name_is_valid(request->name, reason)) {
+        if (kind != ACCESS_GRANTED) {
+            reason_set(reason, 0,
+                       "the name of a source or rule must have 1 to %d characters of A-Z a-z 0-9 "
+                       ". _ -",
+                       ACCESS_NAME_BYTES_MAX);
+        }
         return WIRE_INVALID_ARGUMENT;
     }
-    if (next_named(cluster, request, &next, &token) == is_new) {
-        bool has_expired = token.expires_ms != 0 && token.expires_ms <= env->wall_ms(env->context);
-        reason_set(reason, 0,
-                   is_new ? "there is a token %.*s already%s: change or remove it, or choose "
-                            "another name"
-                          : "there is no token %.*s%s",
-                   (int)request->name.length, (const char *)request->name.data,
-                   is_new && has_expired ? ", which has expired" : "");
-        return is_new ? WIRE_EXISTS : WIRE_NOT_FOUND;
+    struct access_event named = {0};
+    enum wire_error wrong =
+        kind == ACCESS_BLOCKED ? 0 : check_name(cluster, request, now_ms, &named, reason);
+    if (wrong || request->which == ACCESS_REMOVE) {
+        return wrong;
     }
-    if (request->which == ACCESS_REMOVE) {
-        return 0;
+    if (kind != ACCESS_GRANTED) {
+        return login_request_check(&cluster->access.fold, kind, request, now_ms, reason);
     }
-    struct access_grant grant = change_token(request, &token);
-    if (rights_decode(&grant.rights, &rights) || grant.rights.length > 0 ||
-        access_grant_of(request->rights).key) {
-        reason_set(reason, 0, "these rights are not valid, or of a newer version of weir");
-    } else if (rights.is_admin && grant.connections_max > 0) {
-        reason_set(reason, 0,
-                   "an administrator's token cannot have a limit of connections: use --connections "
-                   "unlimited, or fewer rights");
-    } else if (rights.may_delegate && !is_new && !grant.key) {
-        reason_set(reason, 0,
-                   "this token has no key to delegate with, because it was not added with "
-                   "--delegate: add a new token");
-    } else if (request->expires_ms != 0 && request->expires_ms <= env->wall_ms(env->context)) {
-        reason_set(reason, 0, "the token would have expired already");
-    } else if (rights.is_for_url && token.expires_ms == 0) {
-        reason_set(reason, 0,
-                   "others may see a token for URLs, so it must expire: add --expires 1d");
-    } else {
-        return 0;
-    }
-    return WIRE_INVALID_ARGUMENT;
+    return grant_check(request, named, now_ms, reason) ? 0 : WIRE_INVALID_ARGUMENT;
 }
 
 static enum wire_error check_change(const struct cluster *cluster,
@@ -237,86 +241,21 @@ static enum wire_error check_change(const struct cluster *cluster,
         cluster_why_not(cluster->node, reason);
         return WIRE_NOT_MEMBER;
     }
-    return request->which == ACCESS_ON    ? check_members(cluster, reason)
-           : request->which == ACCESS_OFF ? 0
-                                          : check_token(cluster, request, reason);
+    if (is_switch(request)) {
+        return request->which == ACCESS_ON ? check_members(cluster, reason) : 0;
+    }
+    const enum access_event_kind kind = kind_of(cluster, request);
+    if (access_kind_is_of_logins(kind) &&
+        identity_format(node_identity(cluster->node)) < FORMAT_LOGINS) {
+        reason_set(reason, 0,
+                   "logins need format %d. Once all members run this version: weir cluster upgrade",
+                   FORMAT_LOGINS);
+        return WIRE_NEEDS_UPGRADE;
+    }
+    return check_named(cluster, kind, request, reason);
 }
 
 // --- Events ------------------------------------------------------------------------------------
-
-static int add_event(struct access_change *change, const struct access_event *event)
-{
-    struct buffer data = {0};
-    int err = access_event_encode(event, &data);
-    err = err ? err
-              : event_append_plain(&change->events, bytes_of_text(ACCESS_NAMESPACE),
-                                   buffer_bytes(&data));
-    buffer_deinit(&data);
-    change->events_count += err == 0;
-    return err;
-}
-
-static int add_end(struct access_change *change, const struct uuid *about)
-{
-    return add_event(change, &(struct access_event){.kind = ACCESS_ENDED, .about = *about});
-}
-
-// A change replaces all rights, which is easy to overlook.
-static void note_dropped(struct access_change *change, const struct access_event *token)
-{
-    struct bytes before = access_event_rights(token);
-    struct bytes after = change->call->request.access.rights;
-    struct rights had;
-    struct rights has;
-    if (change->dropped[0] == '\0' && rights_decode(&before, &had) == 0 &&
-        rights_decode(&after, &has) == 0) {
-        rights_summarize(&had, &has, change->dropped);
-    }
-}
-
-// Adds a token as the request changes it. `key` may be NULL.
-static int add_token(struct access_change *change, struct access_event event, const uint8_t *key)
-{
-    struct buffer rights = {0};
-    struct access_grant grant = change_token(&change->call->request.access, &event);
-    grant.key = key;
-    int err = encode_grant(&grant, &rights);
-    if (err == 0) {
-        event.rights = buffer_bytes(&rights);
-        err = add_event(change, &event);
-    }
-    buffer_deinit(&rights);
-    return err;
-}
-
-static bool needs_key(struct bytes encoded)
-{
-    struct rights rights;
-    return rights_decode(&encoded, &rights) == 0 && rights.may_delegate;
-}
-
-// The token itself is shown once, in the answer.
-static int add_new_token(struct access_change *change, struct access_event *event)
-{
-    const struct cluster *cluster = change->cluster;
-    const struct node_env *env = &cluster->service->env;
-    struct call *call = change->call;
-    uint8_t token[TOKEN_LENGTH] = {0};
-    uint8_t key[ED25519_KEY_LENGTH];
-    bool has_key = needs_key(call->request.access.rights);
-    event->kind = ACCESS_GRANTED;
-    event->cluster = node_identity(cluster->node)->cluster;
-    event->name = call->request.access.name;
-    env->random(env->context, token, sizeof token);
-    int err = sha256(bytes_of(token, sizeof token), event->hash);
-    if (err == 0 && has_key) {
-        err = derived_token_key(token, key);
-    }
-    err = err ? err : buffer_append(&call->rows, bytes_of(token, sizeof token));
-    call->reply.access.token = buffer_bytes(&call->rows);
-    explicit_bzero(token, sizeof token);
-    return err ? err : add_token(change, *event, has_key ? key : NULL);
-}
 
 // A node that holds what it names knows all that this node knows of access.
 static int add_on(struct access_change *change, struct access_event *event)
@@ -325,42 +264,53 @@ static int add_on(struct access_change *change, struct access_event *event)
     int err = cluster_access_append_held(&change->cluster->access, &cursor);
     event->kind = ACCESS_SWITCHED_ON;
     event->cursor = buffer_bytes(&cursor);
-    err = err ? err : add_event(change, event);
+    err = err ? err : access_change_add(change, event);
     buffer_deinit(&cursor);
     return err;
 }
 
-static int add_events(struct access_change *change)
+static int end_named(struct access_change *change)
+{
+    struct access_event event;
+    uint32_t next = 0;
+    int err = 0;
+    while (err == 0 && change->events_count < ENDS_MAX &&
+           next_named(change->cluster, &change->call->request.access, &next, &event)) {
+        err = access_change_add_end(change, &event.about);
+    }
+    return err;
+}
+
+static int add_switch(struct access_change *change)
 {
     const struct request_access *request = &change->call->request.access;
     const struct cluster_access *access = &change->cluster->access;
-    const struct node_env *env = &change->cluster->service->env;
-    struct access_event event = {0};
-    uint32_t next = 0;
     int err = 0;
-    env->random(env->context, event.about.bytes, sizeof event.about.bytes);
-    if (request->which == ACCESS_ADD) {
-        return add_new_token(change, &event);
-    }
     if (request->which == ACCESS_ON) {
-        err = add_on(change, &event);
+        err = add_on(change, &(struct access_event){.about = access_change_draw_id(change)});
     }
-    if (err == 0 && is_switch(request) && !access_fold_knows(&access->fold, &access->heard)) {
-        err = add_end(change, &access->heard); // it may be lost
+    if (err == 0 && !access_fold_knows(&access->fold, &access->heard)) {
+        err = access_change_add_end(change, &access->heard); // it may be lost
     }
     if (err == 0 && request->which == ACCESS_OFF && cluster_access_is_forced(access)) {
-        err = add_end(change, &ACCESS_SEEDED_ON);
+        err = access_change_add_end(change, &ACCESS_SEEDED_ON);
     }
-    while (err == 0 && change->events_count < EVENTS_MAX &&
-           next_named(change->cluster, request, &next, &event)) {
-        if (request->which == ACCESS_CHANGE) {
-            note_dropped(change, &event);
-            err = add_token(change, event, access_event_key(&event));
-        } else {
-            err = add_end(change, &event.about);
-        }
+    return err ? err : end_named(change);
+}
+
+static int add_events(struct access_change *change, struct bytes fetched_keys)
+{
+    const bool is_removal = change->call->request.access.which == ACCESS_REMOVE;
+    if (change->kind == ACCESS_SWITCHED_ON) {
+        return add_switch(change);
     }
-    return err;
+    if (is_removal && end_named(change)) {
+        return ERR_MEMORY;
+    }
+    if (change->kind != ACCESS_GRANTED) {
+        return login_request_add_events(change, fetched_keys);
+    }
+    return is_removal ? 0 : token_request_add_events(change);
 }
 
 // --- Changes -----------------------------------------------------------------------------------
@@ -373,28 +323,58 @@ static void change_free(struct access_change *change)
     free(change);
 }
 
+static void say_what_was_done(const struct access_change *change, struct buffer *out)
+{
+    const struct request_access *request = &change->call->request.access;
+    const int length = (int)request->name.length;
+    const char *name = (const char *)request->name.data;
+    struct login_terms terms;
+    if (is_switch(request)) {
+        say_more(out, "access is %s", request->which == ACCESS_ON ? "on" : "off");
+    } else if (request->which == ACCESS_TRUST) {
+        say_more(out, "trusted %.*s", length, name);
+    } else if (change->kind == ACCESS_BLOCKED && access_terms_of(request->rights, &terms) == 0) {
+        const struct bytes who =
+            terms.subject.length > 0 ? terms.subject : bytes_of_text("the nameless certificates");
+        say_more(out, "%s %.*s of %.*s", request->which == ACCESS_BLOCK ? "blocked" : "unblocked",
+                 (int)who.length, (const char *)who.data, length, name);
+    } else {
+        const char *verb = request->which == ACCESS_ADD      ? "added"
+                           : request->which == ACCESS_CHANGE ? "changed"
+                                                             : "removed";
+        say_more(out, "%s %s %.*s", verb, access_kind_noun(change->kind), length, name);
+    }
+    if (change->rules_ended > 0) {
+        say_more(out, " and its %u rule%s", change->rules_ended,
+                 change->rules_ended == 1 ? "" : "s");
+    }
+    if (change->dropped[0] != '\0') {
+        say_more(out, "; it no longer has: ");
+        (void)!buffer_append(out, bytes_of_text(change->dropped));
+    }
+}
+
+static const char *consequence_of_ignorance(const struct access_change *change)
+{
+    const enum access_request_kind which = change->call->request.access.which;
+    if (which == ACCESS_REMOVE) {
+        return change->kind == ACCESS_GRANTED ? ", and accept the token"
+                                              : ", and accept its logins";
+    }
+    return which == ACCESS_BLOCK ? ", and accept the login" : "";
+}
+
 static void change_done(struct access_change *change)
 {
-    static const char *const done[] = {
-        [ACCESS_ADD] = "added token ",      [ACCESS_CHANGE] = "changed token ",
-        [ACCESS_REMOVE] = "removed token ", [ACCESS_ON] = "access is on",
-        [ACCESS_OFF] = "access is off",
-    };
     struct call *call = change->call;
     if (!call) {
         change->cluster->access.seed_at = change->cluster->service->now;
         change_free(change);
         return;
     }
-    const struct request_access *request = &call->request.access;
-    say_more(&call->details, "%s%.*s", done[request->which], (int)request->name.length,
-             (const char *)request->name.data);
-    if (change->dropped[0] != '\0') {
-        say_more(&call->details, "; it no longer has: ");
-        (void)!buffer_append(&call->details, bytes_of_text(change->dropped));
-    }
+    say_what_was_done(change, &call->details);
     call->reply.access.has_unreached = !say_who_knows(
-        change->cluster, change->last, request->which == ACCESS_REMOVE, &call->details);
+        change->cluster, change->last, consequence_of_ignorance(change), &call->details);
     answer_call(change->cluster, call);
     change_free(change);
 }
@@ -414,6 +394,7 @@ static struct access_change *change_new(struct cluster *cluster, struct call *ca
     list_init(&change->link);
     change->cluster = cluster;
     change->call = call;
+    change->kind = call ? kind_of(cluster, &call->request.access) : ACCESS_GRANTED;
     change->timer.expired = waited_enough;
     return change;
 }
@@ -425,14 +406,14 @@ static void change_store(struct access_change *change)
                           buffer_bytes(&change->events), change->events_count, APPEND_OF_ACCESS);
 }
 
-static void change_begin(struct cluster *cluster, struct call *call)
+static void change_begin(struct cluster *cluster, struct call *call, struct bytes fetched_keys)
 {
     struct access_change *change = change_new(cluster, call);
     if (!change) {
         call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
         return;
     }
-    if (add_events(change)) {
+    if (add_events(change, fetched_keys)) {
         call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
         change_free(change);
         return;
@@ -466,7 +447,7 @@ void cluster_access_store_seed(struct cluster *cluster)
         return;
     }
     token.cluster = node_identity(cluster->node)->cluster;
-    if ((stores_token && add_event(change, &token) != 0) ||
+    if ((stores_token && access_change_add(change, &token) != 0) ||
         (stores_on && add_on(change, &(struct access_event){.about = ACCESS_SEEDED_ON}) != 0)) {
         change_free(change);
         return;
@@ -528,12 +509,15 @@ static bool must_wait(struct cluster *cluster, const struct request_access *requ
     if (is_switch(request)) {
         return false;
     }
+    const bool is_of_logins = access_kind_is_of_logins(kind_of(cluster, request));
     LIST_FOR_EACH(&cluster->access.changes, link)
     {
         const struct access_change *change = container_of(link, struct access_change, link);
-        if (change->call && bytes_equal(change->call->request.access.name, request->name) &&
-            (event_id_is_none(change->last) ||
-             !version_vector_covers(&cluster->scan.seen, change->last))) {
+        bool is_related =
+            change->call && (bytes_equal(change->call->request.access.name, request->name) ||
+                             (is_of_logins && access_kind_is_of_logins(change->kind)));
+        if (is_related && (event_id_is_none(change->last) ||
+                           !version_vector_covers(&cluster->scan.seen, change->last))) {
             return true;
         }
     }
@@ -553,10 +537,16 @@ static void begin_waiting(struct cluster *cluster)
         enum wire_error wrong = cluster->is_over
                                     ? WIRE_SHUTTING_DOWN
                                     : check_change(cluster, &call->request.access, &reason);
+        struct login_terms source;
         if (wrong) {
             call_refuse(cluster->node, call, wrong, reason.text);
+        } else if (kind_of(cluster, &call->request.access) == ACCESS_TRUSTED &&
+                   login_request_needs_keys(&cluster->access.fold, &call->request.access,
+                                            &source)) {
+            call_refuse(cluster->node, call, WIRE_REFUSED,
+                        "this node cannot fetch keys: give them with --keys");
         } else {
-            change_begin(cluster, call);
+            change_begin(cluster, call, (struct bytes){0});
         }
     }
 }
@@ -576,28 +566,6 @@ void cluster_access_answer_due(struct cluster *cluster)
 
 // --- Requests ----------------------------------------------------------------------------------
 
-static int append_rows(const struct cluster *cluster, struct buffer *rows)
-{
-    struct access_event event;
-    uint32_t next = 0;
-    int err = 0;
-    while (err == 0 && access_fold_next(&cluster->access.fold, ACCESS_GRANTED, &next, &event)) {
-        size_t before = rows->length;
-        uint8_t length[4] = {0};
-        memset(event.hash, 0, sizeof event.hash);
-        struct access_grant grant = access_grant_of(event.rights);
-        grant.key = NULL;
-        event.rights = (struct bytes){0}; // they end the row
-        err = buffer_append(rows, bytes_of(length, sizeof length));
-        err = err ? err : access_event_encode(&event, rows);
-        err = err ? err : encode_grant(&grant, rows);
-        if (err == 0) {
-            store_be32(rows->data + before, (uint32_t)(rows->length - before - sizeof length));
-        }
-    }
-    return err;
-}
-
 void cluster_access_take_request(struct cluster *cluster, struct call *call)
 {
     const struct request_access *request = &call->request.access;
@@ -607,8 +575,11 @@ void cluster_access_take_request(struct cluster *cluster, struct call *call)
     enum wire_error wrong = 0;
     if (request->which == ACCESS_SOCKET) {
         say_more(text, "%s", cluster->config.socket ? cluster->config.socket : "");
-    } else if (request->which == ACCESS_LIST) {
-        wrong = append_rows(cluster, &call->rows) ? WIRE_BUSY : 0;
+    } else if (request->which == ACCESS_LIST || request->which == ACCESS_LOGINS) {
+        int err = request->which == ACCESS_LIST
+                      ? access_rows_of_tokens(&access->fold, &call->rows)
+                      : access_rows_of_logins(&access->fold, cluster->node, &call->rows);
+        wrong = err ? WIRE_BUSY : 0;
         call->reply.access.rows = buffer_bytes(&call->rows);
         reason_set(&reason, 0, TEXT_NO_MEMORY);
     } else if (request->which == ACCESS_ON && access->is_on && !access->is_closed) {

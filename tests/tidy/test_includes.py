@@ -101,7 +101,7 @@ TABLE = {
     + session("subscription/kept", "subscription/subscription"),
     "server/session/access": PART_OF_SESSION
     + LOGIN
-    + session("call", "timer")
+    + session("call", "letter", "timer")
     + session("metrics")  # the audit log names protocols as the metrics do
     + ["proto/text/calendar.h"],  # times in the log
     "server/session/produce": PART_OF_SESSION

@@ -218,6 +218,41 @@ static void add_grant(struct audit_line *line, struct access_grant grant)
     add_unless_zero(line, "connections", grant.connections_max);
 }
 
+static void add_unless_empty(struct audit_line *line, const char *key, struct bytes text)
+{
+    if (text.length > 0) {
+        audit_line_add(line, key, text);
+    }
+}
+
+static void add_if_given(struct audit_line *line, const char *key, struct bytes file)
+{
+    if (file.length > 0) {
+        audit_line_add_word(line, key, "given");
+    }
+}
+
+// The claims share one field, because a line has few.
+static void add_terms(struct audit_line *line, const struct login_terms *terms)
+{
+    add_unless_empty(line, "issuer", terms->issuer);
+    add_unless_empty(line, "audience", terms->audience);
+    add_if_given(line, "issuer_ca", terms->issuer_ca);
+    add_if_given(line, "keys", terms->keys);
+    add_if_given(line, "authority", terms->authority);
+    add_unless_empty(line, "from", terms->source);
+    if (terms->claims_count > 0) {
+        audit_line_add(line, "claims", terms->claims[0]);
+    }
+    for (uint32_t i = 1; i < terms->claims_count; i++) {
+        audit_line_extend(line, bytes_of_text(", "));
+        audit_line_extend(line, terms->claims[i]);
+    }
+    if (terms->is_for_anyone) {
+        audit_line_add_word(line, "anyone", "true");
+    }
+}
+
 static void describe_access(const struct request_access *access, struct audit_line *line)
 {
     if (access->which == ACCESS_ON || access->which == ACCESS_OFF) {
@@ -227,11 +262,26 @@ static void describe_access(const struct request_access *access, struct audit_li
         audit_line_add(line, "client_id", access->name);
         return;
     }
-    audit_line_add(line, "name", access->name);
-    if (access->which == ACCESS_REMOVE) {
+    struct login_terms terms;
+    if (access_terms_of(access->rights, &terms) != 0) {
+        terms = (struct login_terms){0};
+    }
+    if (access->which == ACCESS_BLOCK || access->which == ACCESS_UNBLOCK) {
+        audit_line_add(line, "from", access->name);
+        audit_line_add(line, "subject", terms.subject);
+    } else {
+        audit_line_add(line, "name", access->name);
+    }
+    if (access->which == ACCESS_REMOVE || access->which == ACCESS_UNBLOCK) {
         return;
     }
-    add_grant(line, access_grant_of(access->rights));
+    if (access->which != ACCESS_BLOCK) {
+        add_terms(line, &terms);
+        add_grant(line, access_grant_of(access->rights));
+    }
+    if (access->which == ACCESS_TRUST) {
+        return;
+    }
     if (access->expires_ms == 0) {
         audit_line_add(line, "expires", bytes_of_text("never"));
     } else if (access->expires_ms != ACCESS_SAME_EXPIRY) {

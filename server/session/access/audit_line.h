@@ -7,7 +7,7 @@
 enum {
     AUDIT_LINE_BYTES_MAX = 1900, // with its time and level, it fits a line of the logger
     AUDIT_VALUE_BYTES_MAX = 1100,
-    AUDIT_FIELDS_MAX = 16,
+    AUDIT_FIELDS_MAX = 24,
 };
 
 struct audit_field {

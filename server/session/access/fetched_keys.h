@@ -1,12 +1,36 @@
 // The keys that this node has fetched from each issuer, and the loops' wishes for newer ones.
 #pragma once
 
+#include <pthread.h>
+
 #include "proto/base/bytes.h"
+#include "proto/base/instant.h"
+#include "proto/base/list.h"
 #include "proto/model/cluster/uuid.h"
 #include "proto/model/events/event_id.h"
 
 struct node;
 struct service;
+
+struct fetched_set {
+    struct list_node link;
+    struct uuid source;
+
+    // Of the first loop.
+    struct buffer keys; // empty: no fetch has succeeded
+    uint64_t counter;   // of the node's clock when that fetch began
+
+    // Under the lock.
+    bool is_fetching;
+    bool is_wished;
+    struct instant wish_at; // a wish has to wait until then
+};
+
+// The first loop owns the sets, and holds the lock while it changes the list.
+struct fetched_keys {
+    pthread_mutex_t lock;
+    struct list_node sets;
+};
 
 // Returns the key set that this node has fetched for the source, unless the stored set, whose event
 // has the id `stored` (none: there is no such set), is newer. Otherwise the result is empty.
