@@ -50,7 +50,7 @@ const struct session_record *records_next_held(const struct device *device,
 }
 
 // A deletion also ends the records of other nodes, so only another deletion replaces it.
-static bool replaces(const struct session_record *record, const struct session_record *other)
+static bool replaces_held(const struct session_record *record, const struct session_record *other)
 {
     return record->id.actor == other->id.actor && record->id.counter >= other->id.counter &&
            (record->state == RECORD_DELETED || other->state != RECORD_DELETED);
@@ -61,11 +61,11 @@ static void hold_record(struct records *records, struct held_record *held)
 {
     LIST_FOR_EACH(&records->held, link)
     {
-        if (replaces(&held_of(link)->record, &held->record)) {
+        if (replaces_held(&held_of(link)->record, &held->record)) {
             free(held);
             return;
         }
-        if (replaces(&held->record, &held_of(link)->record)) {
+        if (replaces_held(&held->record, &held_of(link)->record)) {
             list_remove(link);
             free(held_of(link));
         }
