@@ -24,7 +24,6 @@
 #include "server/durable/groups.h"
 #include "server/retention/retention.h"
 #include "server/session/access/access.h"
-#include "server/session/access/derived_access.h"
 #include "server/session/access/token_limit.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
@@ -116,7 +115,7 @@ bool session_yield_place(struct session *session)
 
 static void expiry_due(struct timer *timer)
 {
-    int err = session_check_expiry(container_of(timer, struct derived_access, expiry)->session);
+    int err = session_check_expiry(container_of(timer, struct session, expiry));
     assert(err == 0); // the timer's place in the heap is still free
 }
 
@@ -124,16 +123,16 @@ int session_check_expiry(struct session *session)
 {
     enum { LOOK_MS_MAX = 10000 }; // the wall clock may be set
     struct service *service = session->service;
-    struct derived_access *derived = session->derived;
-    assert(derived);
-    // The timer goes on after the expiry, because a clock that is set back revives the token.
-    uint64_t left_ms = derived_access_left_ms(derived);
-    int64_t wait_ms = left_ms > 0 && left_ms < LOOK_MS_MAX ? (int64_t)left_ms : LOOK_MS_MAX;
-    derived->expiry.expired = expiry_due;
-    int err = timer_set(&service->timers, &derived->expiry,
-                        instant_add(service->env.now(service->env.context), duration_ms(wait_ms)));
+    if (!session->derived && !session->login) {
+        return 0;
+    }
+    // The timer goes on after the expiry, because a clock that is set back revives a derived token.
+    uint64_t left_ms = session_left_ms(session); // first, so that no expiry falls between the two
     apply_access(session);
-    return err;
+    int64_t wait_ms = left_ms > 0 && left_ms < LOOK_MS_MAX ? (int64_t)left_ms : LOOK_MS_MAX;
+    session->expiry.expired = expiry_due;
+    return timer_set(&service->timers, &session->expiry,
+                     instant_add(service->env.now(service->env.context), duration_ms(wait_ms)));
 }
 
 // Subscriptions that are waiting for events end when the node gets stuck.

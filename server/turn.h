@@ -38,8 +38,8 @@ void service_note_unsent(struct service *service);
 // session may receive requests before the next turn.
 void service_adopt_access(struct service *service);
 
-// Checks the session's derived token against the clock, now and from now on: when it expires, the
-// session's subscriptions end. ERR_MEMORY.
+// Checks the session's derived token or login, if it has one, against the clock, now and from now
+// on: when it expires, the session's subscriptions end. ERR_MEMORY.
 int session_check_expiry(struct session *session) MUST_CHECK;
 
 // When service_tick wants to be called next (heartbeats, `after` that times out).

@@ -3,6 +3,15 @@
 #include "server/session/access/access.h"
 #include "server/turn.h"
 
+int frontend_log_in(struct session *session, struct bytes token, struct bytes certificates)
+{
+    if (token.length == TOKEN_LENGTH || token.length + certificates.length == 0) {
+        return session_set_token(session, token);
+    }
+    int err = session_set_login(session, token, certificates);
+    return err ? err : session_check_expiry(session);
+}
+
 int frontend_open_session(const struct frontend_config *config, enum protocol protocol,
                           struct bytes token, struct session **session_out)
 {
@@ -21,7 +30,7 @@ int frontend_open_session(const struct frontend_config *config, enum protocol pr
     }
     session_set_client(session, config->peer_name ? config->peer_name : "");
     session_set_address(session, config->peer_name ? config->peer_name : "");
-    err = session_set_token(session, token);
+    err = frontend_log_in(session, token, config->certificates);
     if (err) {
         session_close(session);
         return err;

@@ -121,11 +121,15 @@ extern const struct frontend_ops FRONTEND_HTTP;
 extern const struct frontend_ops FRONTEND_RESP;
 extern const struct frontend_ops FRONTEND_MQTT;
 
-// Opens a session for the connection, with the rights that the token and the origin of the
-// connection give it now. An empty token means that the client sent no token. If the token is
-// refused, session_denial gives the reason. ERR_MEMORY.
+// Opens a session for the connection, with the rights that its credential and its origin give it
+// now. The token is a result of token_of_text. If it is empty, the connection's certificate counts,
+// if it has one. If the credential is refused, session_denial gives the reason. ERR_MEMORY.
 int frontend_open_session(const struct frontend_config *config, enum protocol protocol,
                           struct bytes token, struct session **session_out) MUST_CHECK;
+
+// The same for a session that was opened without a credential. ERR_MEMORY.
+int frontend_log_in(struct session *session, struct bytes token,
+                    struct bytes certificates) MUST_CHECK;
 
 // What a connection speaks, by its first bytes: a peer's first message is PEER_HELLO. NULL: more
 // bytes are needed (at most FRONTEND_GREETING_BYTES).

@@ -57,6 +57,7 @@ struct native {
     const char *peer_name; // may be NULL
     const char *refusal;   // NULL: welcome
     const char *no_place;  // likewise; after the hello, the connection has a reserved place
+    struct bytes certificates;
     bool (*take_reserved_place)(void *owner, enum reserved_for client);
     void *owner;
     struct instant served_at; // in a reserved place: when it last had a request, other than a ping
@@ -105,8 +106,11 @@ static int native_open(const struct frontend_config *config, struct frontend **f
     native->owner = config->owner;
     const struct native_settings *settings = config->settings;
     native->pieces = settings ? settings->pieces : NULL;
-    // The token comes with the hello.
-    int err = frontend_open_session(config, PROTOCOL_NATIVE, bytes_of(NULL, 0), &native->session);
+    native->certificates = config->certificates;
+    struct frontend_config nameless = *config; // a token in the hello goes before a certificate
+    nameless.certificates = (struct bytes){0};
+    int err =
+        frontend_open_session(&nameless, PROTOCOL_NATIVE, bytes_of(NULL, 0), &native->session);
     if (err) {
         free(native);
         return err;
@@ -354,7 +358,7 @@ static int take_hello(struct native *native, const struct request *request)
     }
     name_client(native, hello->client_name);
     session_set_features(native->session, hello->features & SERVER_FEATURES);
-    native->failure = session_set_token(native->session, hello->token);
+    native->failure = frontend_log_in(native->session, hello->token, native->certificates);
     if (native->failure != 0 || claim_places(native, request) != 0) {
         return native->failure;
     }
@@ -376,7 +380,8 @@ static int take_hello(struct native *native, const struct request *request)
     native->had_access = session_denial(native->session) == NULL;
     item.head.hello.tells_seals &= native->had_access;
     native->wants_progress = (hello->features & FEATURE_PROGRESS) != 0;
-    native->resumed.key.token = hash128(hello->token);
+    native->resumed.key.token =
+        hash128(hello->token.length > 0 ? hello->token : native->certificates);
     native->has_hello = true;
     native->failure = send_item(native, &item);
     return native->failure;

@@ -215,7 +215,11 @@ void asks_deny(struct session *session, const struct denial *why)
         refuse_unsent(session, &ask->call->request, *why);
         ask_free(ask);
     }
-    asks_cancel_takes(session, why->code, why->text);
+    // The first loop reads the text, but a login's is not static.
+    asks_cancel_takes(session, why->code,
+                      session->login && why->code == WIRE_DENIED
+                          ? "this login has expired, or has lost its rights: log in again"
+                          : why->text);
 }
 
 void asks_close(struct session *session)

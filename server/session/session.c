@@ -14,6 +14,7 @@
 
 #include "proto/base/message.h"
 #include "server/session/access/access.h"
+#include "server/session/access/client_login.h"
 #include "server/session/call.h"
 #include "server/session/node.h"
 #include "server/session/service_state.h"
@@ -145,6 +146,7 @@ static void session_free(struct session *session)
     letter_free(session->takes_cancel);
     free(session->subscriptions);
     free(session->derived);
+    client_login_free(session->login);
     free(session);
 }
 

@@ -7,7 +7,6 @@
 #include "server/session/access/access.h"
 #include "server/session/access/audit.h"
 #include "server/session/access/client_list.h"
-#include "server/session/access/derived_access.h"
 #include "server/session/ask.h"
 #include "server/session/consumer.h"
 #include "server/session/node.h"
@@ -192,9 +191,7 @@ void session_close(struct session *session)
     while (session->subscriptions_count > 0) {
         subscription_close(session->subscriptions[session->subscriptions_count - 1]);
     }
-    if (session->derived) {
-        timer_clear(&session->service->timers, &session->derived->expiry);
-    }
+    timer_clear(&session->service->timers, &session->expiry);
     consumers_close(session);
     queries_close(session);
     produces_drop(session);

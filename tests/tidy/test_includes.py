@@ -93,7 +93,7 @@ TABLE = {
     "server/session": MODEL
     + ["storage/store.h", "storage/identity.h", "server/delivery/"]
     + session("access/access", "access/audit", "access/client_list", "access/derived_access")
-    + session("access/token_log", "access/token_table", "access/token_usage")
+    + session("access/client_login", "access/token_log", "access/token_table", "access/token_usage")
     + session("produce/missing_causes", "produce/numbered", "produce/numbered_request")
     + session("produce/produce", "produce/produce_pace", "produce/produce_queue")
     + session("produce/inquiry", "produce/local_key", "produce/replica_wait")
@@ -157,6 +157,7 @@ TABLE = {
     + TEXT
     + [
         "server/cluster/peer.h",
+        "server/session/access/absent_login.h",
         "server/session/access/access.h",
         "server/session/access/audit.h",
         "server/session/access/client_list.h",

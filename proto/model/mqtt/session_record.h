@@ -30,8 +30,8 @@ struct bytes session_key_pattern(const struct session_key *key, char room[SESSIO
 
 // Who has connected. Zero-initialised is a client without a token.
 struct session_login {
-    struct bytes name; // of the token
-    uint8_t token_hash[HMAC_LENGTH];
+    struct bytes name;                // of the token, or SOURCE:SUBJECT for a JWT or a certificate
+    uint8_t token_hash[HMAC_LENGTH];  // for those, it begins with the id of the will's rule
     uint8_t rights_hash[HMAC_LENGTH]; // zeros: it may do everything
 };
 

@@ -288,7 +288,7 @@ void http_answer_error(struct http *http, enum wire_error code, struct bytes tex
     if (code == WIRE_UNKNOWN_OUTCOME && IS_PLANTED(PLANTED_UNKNOWN_AS_503)) {
         problem.status = 503;
     }
-    if (code == WIRE_DENIED && !http->has_token) {
+    if (code == WIRE_DENIED && !http->has_credential) {
         problem = HTTP_NO_TOKEN;
     }
     problem.detail =

@@ -1,8 +1,6 @@
 // The state that a connection holds for a request: the session of its token, and its route. Answers
 // release it here, so they need not call back into http.c.
 
-#include <assert.h>
-
 #include "proto/base/hash.h"
 #include "server/frontend/http/http.h"
 #include "server/turn.h"
@@ -20,20 +18,23 @@ void http_close_session(struct http *http)
     }
 }
 
-int http_use_token(struct http *http, struct bytes token)
+static int use_credential(struct http *http, struct bytes token, struct bytes certificates)
 {
-    const struct frontend_config *config = &http->config;
-    assert(token.length == 0 || token.length == TOKEN_LENGTH);
+    const bool has_credential = token.length > 0 || certificates.length > 0;
     if (http->session != NULL && session_derived_token(http->session).length == 0 &&
-        bytes_equal(token, bytes_of(http->token, http->has_token ? TOKEN_LENGTH : 0))) {
-        return 0;
+        http->has_credential == has_credential && bytes_equal(token, buffer_bytes(&http->token))) {
+        return session_check_expiry(http->session);
     }
     http_close_session(http);
     http->has_token = token.length > 0;
-    if (http->has_token) {
-        memcpy(http->token, token.data, TOKEN_LENGTH);
+    http->has_credential = has_credential;
+    buffer_clear(&http->token);
+    struct frontend_config config = http->config;
+    config.certificates = certificates;
+    int err = buffer_append(&http->token, token);
+    if (err == 0) {
+        err = frontend_open_session(&config, PROTOCOL_HTTP, token, &http->session);
     }
-    int err = frontend_open_session(config, PROTOCOL_HTTP, token, &http->session);
     if (err != 0) {
         return err;
     }
@@ -44,13 +45,23 @@ int http_use_token(struct http *http, struct bytes token)
     return 0;
 }
 
+int http_use_token(struct http *http, struct bytes token)
+{
+    return use_credential(http, token, http->config.certificates);
+}
+
+int http_use_nothing(struct http *http)
+{
+    return use_credential(http, (struct bytes){0}, (struct bytes){0});
+}
+
 int http_use_derived_token(struct http *http, struct bytes token)
 {
     int err = 0;
     if (http->session == NULL || token.length == 0 ||
         !bytes_equal(token, session_derived_token(http->session))) {
         http_close_session(http); // one that has served without a token is not used again
-        err = http_use_token(http, bytes_of(NULL, 0));
+        err = http_use_nothing(http);
         if (err == 0) {
             err = session_set_derived_token(http->session, token);
         }
@@ -61,7 +72,7 @@ int http_use_derived_token(struct http *http, struct bytes token)
     if (err != 0) {
         http_close_session(http);
     }
-    http->has_token = err == 0;
+    http->has_token = http->has_credential = err == 0;
     return err;
 }
 
@@ -91,7 +102,7 @@ static bool renew_session(struct http *http)
     bool is_derived = derived.length > 0;
     struct buffer token = {0};
     struct reason why;
-    int err = buffer_append(&token, is_derived ? derived : bytes_of(http->token, TOKEN_LENGTH));
+    int err = buffer_append(&token, is_derived ? derived : buffer_bytes(&http->token));
     http_close_session(http);
     if (err == 0) {
         err = is_derived ? http_use_derived_token(http, buffer_bytes(&token))
@@ -110,7 +121,7 @@ void http_finish(struct http *http)
     http_end_route(http);
     if (http->session != NULL && !session_is_idle(http->session)) {
         // Its remaining replies have no receiver.
-        if (http->has_token && http->keeps_alive) {
+        if (http->has_credential && http->keeps_alive) {
             http->keeps_alive = renew_session(http);
         } else {
             http_close_session(http);

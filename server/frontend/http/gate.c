@@ -226,7 +226,8 @@ static bool is_from_browser(const struct http_head *head)
     return has_header(head, "Origin") || has_header(head, "Sec-Fetch-Site");
 }
 
-// Finds the token in Authorization: a Bearer token, or a Basic password that begins like a token.
+// Finds the token in Authorization: a Bearer token, or a Basic password that begins like a token or
+// a JWT.
 // Other credentials are meant for a proxy, and give no bytes. The result may point into `decoded`.
 static int find_header_token(const struct http_head *head, struct buffer *decoded,
                              struct bytes *token_out)
@@ -243,8 +244,9 @@ static int find_header_token(const struct http_head *head, struct buffer *decode
     }
     struct bytes password = buffer_bytes(decoded);
     struct bytes user;
-    if (http_take_until(&password, ':', &user) && password.length >= strlen(prefix) &&
-        memcmp(password.data, prefix, strlen(prefix)) == 0) {
+    if (http_take_until(&password, ':', &user) &&
+        (token_is_jwt(password) || (password.length >= strlen(prefix) &&
+                                    memcmp(password.data, prefix, strlen(prefix)) == 0))) {
         *token_out = password;
     }
     return 0;
@@ -287,22 +289,26 @@ static int use_derived_token(struct http *http, struct bytes given)
 }
 
 // Makes the session of the client with that token; length 0: without one.
-static int use_token(struct http *http, struct bytes given)
+static int use_token(struct http *http, struct bytes given, bool is_from_other_page)
 {
-    uint8_t token[TOKEN_LENGTH];
-    char text[TOKEN_TEXT_LENGTH + 1] = "";
+    uint8_t room[TOKEN_LENGTH];
+    struct bytes token = {0};
     struct reason reason;
     if (derived_token_has_prefix(given)) {
         return use_derived_token(http, given);
     }
-    if (given.length == TOKEN_TEXT_LENGTH) {
-        memcpy(text, given.data, given.length);
-    }
-    if (given.length > 0 && token_parse(text, token, &reason) != 0) {
+    if (given.length > 0 && token_of_text(given, room, &token, &reason) != 0) {
         log_malformed_token(http);
         return http_answer_problem(http, &HTTP_NO_TOKEN, "%s", reason.text);
     }
-    return http_use_token(http, bytes_of(token, given.length > 0 ? sizeof token : 0));
+    // A browser shows its user's certificate for any page.
+    int err = token.length == 0 && is_from_other_page ? http_use_nothing(http)
+                                                      : http_use_token(http, token);
+    if (err == 0 && token.length != TOKEN_LENGTH && http->has_credential &&
+        session_denial(http->session) != NULL) {
+        http->keeps_alive = false; // so each forged signature costs its sender a connection
+    }
+    return err;
 }
 
 // Senders try their URL with HEAD before they post to it.
@@ -360,7 +366,15 @@ static int judge_given_token(struct http *http, struct http_request *request,
     if (in_url != NULL && !is_stream(http, request) && !is_delivery(request)) {
         return refuse_token_in_url(http);
     }
-    int err = use_token(http, in_url != NULL ? in_url->value : in_header);
+    if (in_url != NULL && token_is_jwt(in_url->value)) {
+        return http_answer_problem(http, &HTTP_BAD_PARAMETER,
+                                   "others may see a URL, so it must not have a JWT: send it as "
+                                   "Authorization: Bearer JWT");
+    }
+    const struct bytes origin = http_header_find(&request->head, "Origin");
+    int err = use_token(http, in_url != NULL ? in_url->value : in_header,
+                        is_allowed_origin(http->settings, origin) &&
+                            !is_own_origin(origin, host_of(request)));
     if (err != 0) {
         return err;
     }
@@ -373,7 +387,7 @@ static int judge_given_token(struct http *http, struct http_request *request,
     if (denial != NULL) {
         struct http_problem problem = HTTP_NO_TOKEN;
         problem.detail = denial->detail;
-        if (http->has_token) {
+        if (http->has_credential) {
             http->keeps_alive = false; // a removed token keeps no place
             return http_answer_problem(http, &problem, "%s", denial->text);
         }
@@ -528,7 +542,7 @@ static int check_client(struct http *http, struct http_request *request)
     if (http_is_probe(request)) {
         bool is_preflight = head->verb == HTTP_VERB_OPTIONS &&
                             is_allowed_origin(http->settings, http_header_find(head, "Origin"));
-        return is_preflight ? answer_preflight(http) : http_use_token(http, bytes_of(NULL, 0));
+        return is_preflight ? answer_preflight(http) : http_use_nothing(http);
     }
     int err = judge_machine(http, head);
     err = err != 0 ? err : judge_page(http, request);
@@ -539,8 +553,7 @@ static int check_client(struct http *http, struct http_request *request)
     if (err != 0) {
         return err;
     }
-    err = is_console_file(request) ? http_use_token(http, bytes_of(NULL, 0))
-                                   : judge_token(http, request);
+    err = is_console_file(request) ? http_use_nothing(http) : judge_token(http, request);
     return err != 0 || http->has_token ? err : judge_name(http, name_of(host_of(request)));
 }
 

@@ -66,6 +66,7 @@ static void http_close(struct frontend *frontend)
     http_end_route(http);
     http_close_session(http);
     token_place_leave(&frontend->place);
+    buffer_deinit(&http->token);
     buffer_deinit(&http->headers);
     buffer_deinit(&http->out);
     free(http);
@@ -545,7 +546,7 @@ static bool is_beyond_token_limit(const struct http *http)
 static const char *idle_refusal(const struct http *http)
 {
     const struct denial *denial = http->session != NULL ? session_denial(http->session) : NULL;
-    if (denial == NULL || !http->has_token || !is_between_requests(http)) {
+    if (denial == NULL || !http->has_credential || !is_between_requests(http)) {
         return NULL;
     }
     if (denial == &TOKEN_LIMIT_EXCEEDED) {

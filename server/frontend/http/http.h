@@ -79,8 +79,9 @@ struct http {
     struct frontend_config config;
     const struct http_settings *settings; // never NULL
     struct session *session; // of one client: another token, another session. NULL: none yet
-    uint8_t token[32];       // unless the session has a derived one
+    struct buffer token;     // unless the session has a derived one
     bool has_token;
+    bool has_credential;   // a token, or else a certificate
     bool awaits_new_token; // the idle connection lost its token at `since`
 
     struct http_receiver receiver;
@@ -149,7 +150,9 @@ void http_close_session(struct http *http);
 // After how long an EventSource shall come back; spread, so that not all come at once.
 unsigned http_retry_ms(const struct http *http);
 
-// The session of a client with that token; data NULL: none. ERR_MEMORY.
+// The session of a client with that token; without one, its certificate counts. ERR_MEMORY.
 int http_use_token(struct http *http, struct bytes token) MUST_CHECK;
+// The same for a request that needs no credential, so that the certificate is not checked.
+int http_use_nothing(struct http *http) MUST_CHECK;
 // The same for the bytes of a derived token. ERR_INVALID: they are not one. ERR_MEMORY.
 int http_use_derived_token(struct http *http, struct bytes token) MUST_CHECK;

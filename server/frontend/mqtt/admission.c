@@ -64,6 +64,9 @@ static void take_will(struct device *device, const struct packet_connect *connec
         return;
     }
     budget_count(device);
+    if (count > 0) {
+        login_note_will(&device->login, device->session, buffer_bytes(&device->will));
+    }
     device->will_events = (uint32_t)count;
     device->will_delay_s = connect->will_delay_s;
 }
@@ -170,7 +173,7 @@ static bool is_will_due(const struct device *device, const struct session_record
     const struct service *service = device_service(device);
     return earlier->will_events > 0 && !(is_delayed && device->has_session) &&
            login_may_publish(service, &earlier->login, earlier->will) &&
-           (device->is_administrator || login_may_publish(service, &device->login, earlier->will));
+           session_may_publish(device->session, earlier->will);
 }
 
 // An outdated receipt could swallow a new message, so a node that may be behind trusts only its

@@ -1,7 +1,5 @@
 #include "server/frontend/mqtt/gate.h"
 
-#include <stdio.h>
-
 #include "proto/model/access/token.h"
 #include "proto/model/cluster/format.h"
 #include "server/frontend/mqtt/device.h"
@@ -51,17 +49,16 @@ static int check_node(const struct frontend_config *config, struct mqtt_refusal 
 }
 
 static int parse_password(const struct frontend_config *config, struct bytes password,
-                          uint8_t token_out[TOKEN_LENGTH], struct mqtt_refusal *refusal)
+                          uint8_t room[TOKEN_LENGTH], struct bytes *token_out,
+                          struct mqtt_refusal *refusal)
 {
-    char text[TOKEN_TEXT_LENGTH + 2];
     struct reason why;
-    snprintf(text, sizeof text, "%.*s", (int)password.length, (const char *)password.data);
-    if (token_parse(text, token_out, &why) == 0) {
+    if (password.length == 0 || token_of_text(password, room, token_out, &why) == 0) {
         return 0;
     }
     token_log_refusal(config->service, config->peer_name ? config->peer_name : "",
                       "it does not have the form of a token");
-    return mqtt_refuse(refusal, CODE_BAD_PASSWORD, "the password must be a weir token: %s",
+    return mqtt_refuse(refusal, CODE_BAD_PASSWORD, "the password must be a weir token or a JWT: %s",
                        why.text);
 }
 
@@ -90,10 +87,10 @@ int mqtt_gate_open(const struct frontend_config *config, const struct packet_con
                    struct token_place *place, struct session **session_out,
                    struct mqtt_refusal *refusal)
 {
-    uint8_t token[TOKEN_LENGTH];
-    bool has_token = connect->password.length > 0;
+    uint8_t room[TOKEN_LENGTH];
+    struct bytes token = {0};
     if (check_node(config, refusal) ||
-        (has_token && parse_password(config, connect->password, token, refusal))) {
+        parse_password(config, connect->password, room, &token, refusal)) {
         return ERR_INVALID;
     }
     if (connect->client_id.length > CLIENT_ID_BYTES_MAX) {
@@ -102,8 +99,7 @@ int mqtt_gate_open(const struct frontend_config *config, const struct packet_con
                            CLIENT_ID_BYTES_MAX);
     }
     struct session *session;
-    if (frontend_open_session(config, PROTOCOL_MQTT, bytes_of(token, has_token ? sizeof token : 0),
-                              &session)) {
+    if (frontend_open_session(config, PROTOCOL_MQTT, token, &session)) {
         return mqtt_refuse(refusal, CODE_BUSY, TEXT_NO_MEMORY);
     }
     if (check_session(session, place, refusal)) {

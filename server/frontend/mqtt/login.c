@@ -1,5 +1,6 @@
 #include "server/frontend/mqtt/login.h"
 
+#include "server/session/access/absent_login.h"
 #include "server/session/access/access.h"
 #include "server/session/access/token_table.h"
 #include "server/session/node_facts.h"
@@ -14,7 +15,7 @@ int login_of_session(const struct session *session, struct session_login *login_
     __attribute__((cleanup(buffer_deinit))) struct buffer encoded = {0};
     *login_out = (struct session_login){0};
     if (token) {
-        login_out->name = token->name;
+        login_out->name = session_token_name(session);
         memcpy(login_out->token_hash, token->hash, HMAC_LENGTH);
     }
     if (rights && (rights_encode(rights, &encoded) ||
@@ -22,6 +23,17 @@ int login_of_session(const struct session *session, struct session_login *login_
         return ERR_MEMORY;
     }
     return 0;
+}
+
+void login_note_will(struct session_login *login, const struct session *session,
+                     struct bytes events)
+{
+    struct event event;
+    event_next_trusted(&events, &event);
+    const struct uuid rule = session_rule_to_produce(session, event.name);
+    if (!uuid_is_zero(&rule)) {
+        memcpy(login->token_hash, rule.bytes, sizeof rule.bytes);
+    }
 }
 
 void login_mark_administrator(struct session_login *login)
@@ -34,8 +46,12 @@ void login_mark_administrator(struct session_login *login)
 bool login_may_take_over(const struct session_login *successor, const struct session_login *holder)
 {
     static const uint8_t EVERYTHING[HMAC_LENGTH];
-    return holder->name.length == 0 || bytes_equal(successor->name, holder->name) ||
-           memcmp(successor->rights_hash, EVERYTHING, HMAC_LENGTH) == 0 ||
+    if (holder->name.length == 0 || bytes_equal(successor->name, holder->name) ||
+        memcmp(successor->rights_hash, EVERYTHING, HMAC_LENGTH) == 0) {
+        return true;
+    }
+    // A token is replaced by one with equal rights, but a rule gives equal rights to strangers.
+    return !memchr(holder->name.data, ':', holder->name.length) &&
            memcmp(successor->rights_hash, holder->rights_hash, HMAC_LENGTH) == 0;
 }
 
@@ -47,7 +63,10 @@ static const struct access_token *find_token(const struct service *service,
 
 bool login_is_valid(const struct service *service, const struct session_login *login)
 {
-    return login->name.length > 0 ? find_token(service, login) != NULL : service_is_open(service);
+    if (login->name.length == 0) {
+        return service_is_open(service);
+    }
+    return find_token(service, login) != NULL || absent_login_is_valid(service, login->name);
 }
 
 bool login_may_publish(const struct service *service, const struct session_login *login,
@@ -61,6 +80,18 @@ bool login_may_publish(const struct service *service, const struct session_login
         return login->token_hash[0] == ADMINISTRATOR_MARK || service_is_open(service);
     }
     const struct access_token *token = find_token(service, login);
-    return token &&
-           (token->rights.is_admin || rights_cover_name(&token->rights.produce, event.name));
+    if (token) {
+        return token->rights.is_admin || rights_cover_name(&token->rights.produce, event.name);
+    }
+    struct uuid rule;
+    memcpy(rule.bytes, login->token_hash, sizeof rule.bytes);
+    return absent_login_may_produce(service, login->name, &rule, event.name);
+}
+
+bool session_may_publish(const struct session *session, struct bytes events)
+{
+    const struct rights *rights = session_rights(session);
+    struct event event;
+    return event_next(&events, &event) == 0 &&
+           (!rights || rights_cover_name(&rights->produce, event.name));
 }

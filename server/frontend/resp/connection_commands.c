@@ -12,23 +12,22 @@ enum { RESP_NAME_BYTES_MAX = 1024 };
 static int accept_token(struct resp_call *call, struct bytes given)
 {
     struct resp *resp = call->resp;
-    char text[TOKEN_TEXT_LENGTH + 1] = "";
-    uint8_t token[TOKEN_LENGTH];
+    uint8_t room[TOKEN_LENGTH];
+    struct bytes token;
     struct reason reason;
-    if (given.length == TOKEN_TEXT_LENGTH) {
-        memcpy(text, given.data, given.length);
-    }
-    if (token_parse(text, token, &reason) != 0) {
+    if (token_of_text(given, room, &token, &reason) != 0) {
         const char *client = resp->config.peer_name != NULL ? resp->config.peer_name : "";
         token_log_refusal(resp->config.service, client, "it does not have the form of a token");
-        return resp_fail(call, "WRONGPASS the password must be a weir token: %s", reason.text);
+        return resp_fail(call, "WRONGPASS the password must be a weir token or a JWT: %s",
+                         reason.text);
     }
-    int err = resp_use_token(resp, bytes_of(token, sizeof token), &reason);
+    int err = resp_use_token(resp, token, &reason);
     if (err == 0) {
         return RESP_WAITING;
     }
     int outcome = resp_fail(call, "%s", err == ERR_MEMORY ? "OOM " TEXT_NO_MEMORY : reason.text);
-    return err == ERR_BUSY ? RESP_CLOSE : outcome;
+    // Each forged signature costs its sender a connection.
+    return err == ERR_BUSY || token.length > TOKEN_LENGTH ? RESP_CLOSE : outcome;
 }
 
 // Returns true if the name is valid. Otherwise the call has its error.
@@ -199,7 +198,8 @@ static int run_reset(struct resp_call *call)
     resp->protocol = 2;
     buffer_deinit(&resp->name);
     resp_write_simple(&call->reply, bytes_of_text("RESET"));
-    return RESP_DONE;
+    // Each check of a wrong certificate costs its sender a connection.
+    return resp->has_token && session_denial(resp->session) ? RESP_CLOSE : RESP_DONE;
 }
 
 const struct resp_handler RESP_RESET = {.run = run_reset};

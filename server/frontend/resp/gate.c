@@ -102,6 +102,6 @@ int resp_use_token(struct resp *resp, struct bytes token, struct reason *error_o
     resp_drop_listener(resp);
     session_close(resp->session);
     resp->session = session;
-    resp->has_token = token.length > 0;
+    resp->has_token = token.length > 0 || resp->config.certificates.length > 0;
     return 0;
 }

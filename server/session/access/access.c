@@ -7,6 +7,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/model/access/rights_text.h"
 #include "proto/model/events/import_record.h"
@@ -16,6 +17,7 @@
 #include "proto/model/requests/request_type.h"
 #include "proto/model/subscriptions/subscription_event.h"
 #include "proto/text/calendar.h"
+#include "server/session/access/client_login.h"
 #include "server/session/access/derived_access.h"
 #include "server/session/access/token_limit.h"
 #include "server/session/access/token_log.h"
@@ -67,6 +69,7 @@ struct access {
     bool is_retired;
     bool may_lack_tokens; // an unknown token may be valid
     struct token_table tokens;
+    struct trust_table *trust;
 };
 
 void access_unref(struct access *access)
@@ -75,6 +78,7 @@ void access_unref(struct access *access)
         return;
     }
     token_table_deinit(&access->tokens);
+    trust_table_unref(access->trust);
     free(access);
 }
 
@@ -86,11 +90,16 @@ int node_set_access(struct node *node, struct access_fold *fold, bool is_on, boo
     struct access *before = node->access; // only the caller's thread replaces it
     struct access *access = malloc(sizeof *access);
     if (!access ||
-        token_table_init(&access->tokens, before ? &before->tokens : NULL, fold, now_ms) != 0) {
+        trust_table_renew(before ? before->trust : NULL, node, fold, now_ms, &access->trust)) {
         free(access);
         return ERR_MEMORY;
     }
-    uint64_t expires_ms = token_table_expiry_ms(&access->tokens);
+    if (token_table_init(&access->tokens, before ? &before->tokens : NULL, fold, now_ms)) {
+        trust_table_unref(access->trust);
+        free(access);
+        return ERR_MEMORY;
+    }
+    uint64_t expires_ms = MIN(token_table_expiry_ms(&access->tokens), access->trust->until_ms);
     *until_ms = expires_ms < *until_ms ? expires_ms : *until_ms;
     atomic_init(&access->references, 1);
     access->is_on = is_on;
@@ -150,6 +159,23 @@ static const struct denial *check_derived(const struct access *access, struct se
     return denial;
 }
 
+// Returns why the session's login is not valid now, or NULL.
+static const struct denial *check_login(const struct access *access, struct session *session)
+{
+    static const struct trust_table NO_TRUST;
+    const struct denial *denial = client_login_check(session, access ? access->trust : &NO_TRUST,
+                                                     access ? &access->tokens : NULL);
+    if (denial) {
+        return access && access->may_lack_tokens ? &ACCESS_CLOSED : denial;
+    }
+    const struct access_token *rule = session_valid_token(session);
+    assert(rule);
+    remember_token(session, rule->name, rule->expires_ms);
+    session->is_admin = session->login->rights->is_admin;
+    session->rights = session->is_admin ? NULL : session->login->rights;
+    return NULL;
+}
+
 static void judge(struct session *session)
 {
     if (session->denied == &TOKEN_LIMIT_EXCEEDED) {
@@ -180,6 +206,8 @@ static void judge(struct session *session)
     } else if (session->derived) {
         session->denied = check_derived(access, session);
         session->rights = &session->derived->token.rights;
+    } else if (session->login) {
+        session->denied = check_login(access, session);
     } else if (token) {
         session->is_admin = token->rights.is_admin;
         session->rights = token->rights.is_admin ? NULL : &token->rights;
@@ -198,6 +226,17 @@ const struct token_table *access_tokens(const struct access *access)
     return &access->tokens;
 }
 
+const struct trust_table *access_trust(const struct access *access)
+{
+    return access->trust;
+}
+
+struct bytes service_authority_names(const struct service *service)
+{
+    return service->access ? buffer_bytes(&service->access->trust->authority_names)
+                           : (struct bytes){0};
+}
+
 const struct access_token *session_valid_token(const struct session *session)
 {
     const struct access *access = session->service->access;
@@ -206,6 +245,10 @@ const struct access_token *session_valid_token(const struct session *session)
     }
     if (session->derived) {
         return token_table_find_maker(&access->tokens, session->derived->token.maker);
+    }
+    const struct uuid *rule = session->login ? client_login_rule(session->login, 0) : NULL;
+    if (rule) {
+        return token_table_find_id(&access->tokens, rule);
     }
     return session->has_token ? find_token(access, session->token_hash) : NULL;
 }
@@ -221,9 +264,10 @@ bool session_take_place(struct session *session, struct token_place *place, stru
     }
     assert(token);
     reason_set(why_out, ERR_BUSY,
-               "token \"%.*s\" has its maximum of %u connections at this node: close some, or ask "
+               "%s \"%.*s\" has its maximum of %u connections at this node: close some, or ask "
                "an administrator to raise it (weir access change --connections)",
-               (int)token->name.length, (const char *)token->name.data, limit);
+               token->is_rule ? "rule" : "token", (int)token->name.length,
+               (const char *)token->name.data, limit);
     token_log_excess(session->service, session->address, why_out->text);
     return false;
 }
@@ -274,12 +318,32 @@ int session_set_token(struct session *session, struct bytes token)
 
 int session_set_derived_token(struct session *session, struct bytes token)
 {
-    assert(!session->has_token && !session->derived && !session->is_inside);
+    assert(!session->has_token && !session->derived && !session->login && !session->is_inside);
     int err = derived_access_new(session, token, &session->derived);
     if (err == 0) {
         (void)session_look_up(session);
     }
     return err;
+}
+
+int session_set_login(struct session *session, struct bytes jwt, struct bytes certificates)
+{
+    assert(!session->has_token && !session->derived && !session->login && !session->is_inside);
+    int err =
+        client_login_new(jwt.length > 0 ? jwt : certificates, jwt.length > 0, &session->login);
+    if (err == 0) {
+        (void)session_look_up(session);
+    }
+    return err;
+}
+
+uint64_t session_left_ms(const struct session *session)
+{
+    if (session->derived) {
+        return derived_access_left_ms(session->derived);
+    }
+    const uint64_t now_ms = session->service->env.wall_ms(session->service->env.context);
+    return MAX(session->login->proof.expires_ms, now_ms) - now_ms;
 }
 
 struct bytes session_derived_token(const struct session *session)
@@ -364,10 +428,10 @@ const struct rights *session_rights(const struct session *session)
 
 struct bytes session_token_name(const struct session *session)
 {
-    assert(session->has_token && !session->denied);
-    const struct access_token *token = find_token(session->service->access, session->token_hash);
+    assert(!session->derived);
+    const struct access_token *token = session_valid_token(session);
     assert(token);
-    return token->name;
+    return session->login ? bytes_of_text(session->login->name) : token->name;
 }
 
 bool session_has_url_token(const struct session *session)

@@ -13,6 +13,7 @@ struct node;
 struct service;
 struct session;
 struct token_table;
+struct trust_table;
 
 // What the events of access amount to at that time counts in the node from now on: wakes every
 // loop, whose sessions have it from their next turn on. `is_on`: who gives no token may do nothing.
@@ -27,10 +28,11 @@ int node_set_access(struct node *node, struct access_fold *fold, bool is_on, boo
 // valid until the service adopts another access.
 const struct rights *session_rights(const struct session *session);
 
-// The name of the session's token, which must be valid. It lives as long as the rights.
+// The name of the session's token or login, which must be valid. It lives as long as the rights.
 struct bytes session_token_name(const struct session *session);
 
-// Returns the session's token, or the maker of its derived token. NULL: it has no valid token.
+// Returns the session's token, the maker of its derived token, or the first rule of its login.
+// NULL: it has no valid token.
 const struct access_token *session_valid_token(const struct session *session);
 
 // Sets the client's address, for the log. It is copied, and may be cut.
@@ -45,6 +47,10 @@ struct access;
 void access_unref(struct access *access);           // NULL is fine
 bool access_is_closed(const struct access *access); // see node_set_access; NULL: it is not
 const struct token_table *access_tokens(const struct access *access);
+const struct trust_table *access_trust(const struct access *access);
+
+// Returns the time until the session's derived token or login expires; 0: it has expired.
+uint64_t session_left_ms(const struct session *session);
 
 // The service has the node's access from now on. Returns the one before, to be unreferenced once
 // its sessions have been looked up; may be NULL.

@@ -2,10 +2,13 @@
 
 #include "server/session/access/audit.h"
 
+#include <stdio.h>
+
 #include "proto/base/bookmark_name.h"
 #include "proto/model/numbered/step.h"
 #include "proto/model/subscriptions/follower.h"
 #include "server/session/access/audit_acts.h"
+#include "server/session/access/client_login.h"
 #include "server/session/call.h"
 #include "server/session/metrics.h"
 #include "server/session/node.h"
@@ -18,6 +21,7 @@ struct client {
     const char *token_name; // empty if it is not known
     const char *token_word; // stands for an empty name
     bool is_derived;
+    const char *login; // its name; NULL or empty if the client has proved none
     const char *address;
     const char *protocol;
     struct token_log *limit; // of its refusals; NULL: none
@@ -40,6 +44,12 @@ static void add_client(struct audit_line *line, const struct client *client)
     }
     if (client->is_derived) {
         audit_line_add_word(line, "derived", "true");
+    }
+    struct bytes source;
+    struct bytes subject;
+    if (client->login && login_name_split(bytes_of_text(client->login), &source, &subject)) {
+        audit_line_add(line, "source", source);
+        audit_line_add(line, "login", subject);
     }
     audit_line_add(line, "address", bytes_of_text(client->address));
     audit_line_add_word(line, "protocol", client->protocol);
@@ -76,13 +86,14 @@ void audit_record(const struct session *session, struct audit_line *line,
                   enum audit_outcome outcome, struct bytes reason)
 {
     struct node *node = session->service->node;
-    bool has_token = session->has_token || session->derived;
+    bool has_token = session->has_token || session->derived || session->login;
     const struct client client = {
         .token_name = session->token_name,
         .token_word = session->is_from_socket && !session->derived ? "socket"
                       : has_token                                  ? "unknown"
                                                                    : "none",
         .is_derived = session->derived != NULL,
+        .login = session->login ? session->login->name : NULL,
         .address = session->address,
         .protocol = protocol_name(session->protocol),
         .limit = session->is_admin               ? NULL
@@ -130,10 +141,11 @@ static struct hash128 identify_run(const struct session *session)
 {
     const char *port = strrchr(session->address, ':');
     int host_length = port ? (int)(port - session->address) : (int)strlen(session->address);
-    struct reason run;
-    reason_set(&run, 0, "%s %.*s %.*s", session->token_name, host_length, session->address,
-               (int)strcspn(session->client, " "), session->client);
-    return hash128(bytes_of_text(run.text));
+    char run[LOGIN_NAME_BYTES_MAX + sizeof session->address + sizeof session->client + 2];
+    snprintf(run, sizeof run, "%s %.*s %.*s",
+             session->login ? session->login->name : session->token_name, host_length,
+             session->address, (int)strcspn(session->client, " "), session->client);
+    return hash128(bytes_of_text(run));
 }
 
 static struct audit_run *find_or_add_run(struct audit_backups *backups, struct hash128 id)

@@ -1,21 +1,14 @@
-// Verifying a signature costs more than serving a small request. So a session remembers its result,
-// and each loop has a table of fixed size for tokens that come back on other connections, as they
-// do through a proxy. Only the signature is remembered: time and rights are checked each time.
+// A session remembers whether its token's signature is right. Time and rights are checked each
+// time.
 
 #include "server/session/access/derived_access.h"
 
+#include <assert.h>
 #include <stdlib.h>
 
-#include "proto/base/hmac.h"
+#include "server/session/access/signature_cache.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
-
-enum { SIGNATURES_COUNT = 8192 };
-
-// Hashes of a key and a token that it has signed. A new one replaces the one in its slot.
-struct signatures {
-    uint8_t hashes[SIGNATURES_COUNT][HMAC_LENGTH];
-};
 
 static const struct denial WRONG_SIGNATURE = {
     WIRE_DENIED, "this derived token has a wrong signature: it was changed after it was made"};
@@ -46,27 +39,18 @@ int derived_access_new(struct session *session, struct bytes bytes,
     return 0;
 }
 
-// As derived_token_verify. Without memory for the table, every signature is verified.
+// As derived_token_verify.
 static int verify_once(struct service *service, struct bytes token,
                        const uint8_t key[ED25519_KEY_LENGTH])
 {
-    uint8_t hash[HMAC_LENGTH];
-    struct sha256 state;
-    sha256_begin(&state);
-    sha256_add(&state, bytes_of(key, ED25519_KEY_LENGTH));
-    sha256_add(&state, token);
-    sha256_end(&state, hash);
-    if (!service->signatures) {
-        service->signatures = calloc(1, sizeof *service->signatures);
-    }
-    struct signatures *known = service->signatures;
-    uint8_t *slot = known ? known->hashes[load_be64(hash) % SIGNATURES_COUNT] : NULL;
-    if (slot && hmac_equal(slot, hash)) {
+    static_assert((int)ED25519_KEY_LENGTH == HMAC_LENGTH, "the key identifies itself");
+    struct signature_entry entry;
+    if (signature_cache_find(service, key, token, &entry)) {
         return 0;
     }
     int err = derived_token_verify(token, key);
-    if (err == 0 && slot) {
-        memcpy(slot, hash, sizeof hash);
+    if (err == 0) {
+        signature_cache_add(&entry);
     }
     return err;
 }

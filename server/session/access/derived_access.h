@@ -3,7 +3,6 @@
 #pragma once
 
 #include "proto/model/access/derived_token.h"
-#include "server/session/timer.h"
 
 struct denial;
 struct service;
@@ -11,7 +10,6 @@ struct session;
 
 struct derived_access {
     struct session *session;
-    struct timer expiry; // set by server/turn.c
     struct derived_token token;
     bool is_checked; // `is_signed` is the result for `key`
     bool is_signed;

@@ -54,7 +54,8 @@ static int token_new(const struct access_entry *entry, const struct access_token
     token->id = entry->id;
     token->expires_ms = entry->expires_ms != 0 ? entry->expires_ms : UINT64_MAX;
     token->name = event.name;
-    token->key = token->rights.may_delegate ? grant.key : NULL;
+    token->is_rule = entry->kind == ACCESS_RULED;
+    token->key = token->rights.may_delegate && !token->is_rule ? grant.key : NULL;
     token->connections_max = grant.connections_max;
     memcpy(token->hash, event.hash, sizeof token->hash);
     *token_out = token;
@@ -87,7 +88,7 @@ static struct bytes key_of(const struct access_token *token, enum token_index in
         return bytes_of(token->id.bytes, sizeof token->id.bytes);
     }
     if (index == TOKENS_BY_HASH) {
-        return bytes_of(token->hash, sizeof token->hash);
+        return bytes_of(token->hash, token->is_rule ? 0 : sizeof token->hash);
     }
     return bytes_of(token->key, token->key ? DERIVED_TOKEN_MAKER_LENGTH : 0);
 }
@@ -243,7 +244,7 @@ static struct access_token *find_token(const struct token_table *table, enum tok
 
 static bool is_valid(const struct access_entry *entry, uint64_t now_ms)
 {
-    return entry && entry->kind == ACCESS_GRANTED &&
+    return entry && (entry->kind == ACCESS_GRANTED || entry->kind == ACCESS_RULED) &&
            (entry->expires_ms == 0 || entry->expires_ms > now_ms);
 }
 
@@ -393,6 +394,12 @@ const struct access_token *token_table_find(const struct token_table *table,
                                             const uint8_t hash[HMAC_LENGTH])
 {
     return find_token(table, TOKENS_BY_HASH, hash);
+}
+
+const struct access_token *token_table_find_id(const struct token_table *table,
+                                               const struct uuid *id)
+{
+    return find_token(table, TOKENS_BY_ID, id->bytes);
 }
 
 const struct access_token *token_table_find_maker(const struct token_table *table,

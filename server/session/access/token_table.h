@@ -13,6 +13,7 @@ struct token_usage;
 struct access_token {
     _Atomic unsigned references;
     struct uuid id;
+    bool is_rule;              // it has no secret, and its rights may have placeholders
     uint8_t hash[HMAC_LENGTH]; // SHA-256 of the token's bytes
     uint64_t expires_ms;       // UINT64_MAX: never
     struct bytes data;         // of its event, which follows the struct
@@ -43,6 +44,9 @@ void token_table_deinit(struct token_table *table); // any thread
 // Returns the token that has this hash, or NULL.
 const struct access_token *token_table_find(const struct token_table *table,
                                             const uint8_t hash[HMAC_LENGTH]);
+// Returns the token or rule with this id, or NULL.
+const struct access_token *token_table_find_id(const struct token_table *table,
+                                               const struct uuid *id);
 // Returns the token whose key begins with `maker`, or NULL.
 const struct access_token *token_table_find_maker(const struct token_table *table,
                                                   const uint8_t maker[DERIVED_TOKEN_MAKER_LENGTH]);
