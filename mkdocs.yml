@@ -85,6 +85,7 @@ nav:
       - Upgrading old versions: upgrading-old.md
       - Compatibility: compatibility.md
       - Access: access.md
+      - Logins: logins.md
       - Console: console.md
       - Alarms: alarms.md
       - Recovery: recovery.md
