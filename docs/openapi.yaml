@@ -1423,6 +1423,20 @@ paths:
       requestBody: *options
       responses: *change_responses
 
+  /logins:
+    get:
+      operationId: listLogins
+      summary: List the sources of logins, their rules and the blocks, for an administrator
+      description: >-
+        The command line adds them. The routes of a token also change and remove a rule, and remove a
+        source, by its name.
+      responses:
+        "200":
+          description: One per line, including those that have expired.
+          content:
+            application/x-ndjson: {schema: {$ref: "#/components/schemas/Login"}}
+        default: *problem
+
   /clients:
     get:
       operationId: listClients
@@ -1538,14 +1552,14 @@ paths:
 
 components:
   securitySchemes:
-    bearer: {type: http, scheme: bearer, description: A token of weir access add or weir access derive.}
+    bearer: {type: http, scheme: bearer, description: 'A token of weir access add or weir access derive, or a JWT.'}
     basic:
       type: http
       scheme: basic
       description: >-
         Any user name, with a token as the password. It is ignored with Origin or Sec-Fetch-Site, so
-        in browsers, and if it does not begin with weir_, since it may be meant for a proxy. The
-        node sends no challenge, so send it unasked (wget --auth-no-challenge).
+        in browsers, and if it is neither a JWT nor begins with weir_, since it may be meant for a
+        proxy. The node sends no challenge, so send it unasked (wget --auth-no-challenge).
     url:
       type: apiKey
       in: query
@@ -2051,6 +2065,33 @@ components:
       required: [name, produce, consume, trim, monitor, delegate, admin, url, expires]
       properties:
         name: {type: string}
+        produce: *rights
+        read: *rights
+        consume: *rights
+        trim: *rights
+        monitor: {type: boolean}
+        delegate: {type: boolean}
+        admin: {type: boolean}
+        url: {type: boolean}
+        connections_max: {type: integer, format: int64}
+        expires: {type: [string, "null"], format: date-time}
+    Login:
+      description: A source, a rule or a block. A rule also has the keys of a token.
+      type: object
+      required: [kind]
+      properties:
+        kind: {type: string, examples: [source, rule, block]}
+        name: {type: string, description: Of a source or a rule.}
+        issuer: {type: string}
+        audience: {type: string}
+        issuer_ca: {type: string, description: In PEM.}
+        fixed_keys: {type: boolean, description: Nodes do not fetch the issuer's keys.}
+        key_ids: {type: array, items: {type: string}, description: Of the keys that this node uses.}
+        authority: {type: string, description: In PEM.}
+        source: {type: string, description: Of a rule or a block.}
+        claims: {type: array, items: {type: string, examples: [groups=warehouse]}}
+        anyone: {type: boolean}
+        login: {type: string, description: The blocked subject or common name.}
         produce: *rights
         read: *rights
         consume: *rights

@@ -394,6 +394,7 @@ frontend_sources = files(
   'frontend/http/info.c',
   'frontend/http/info_json.c',
   'frontend/http/last_id_header.c',
+  'frontend/http/login_list.c',
   'frontend/http/media.c',
   'frontend/http/metrics.c',
   'frontend/http/namespace_total.c',

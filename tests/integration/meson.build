@@ -187,6 +187,7 @@ integration_tests = {
     'command_line_page': 60,
     'consistency': 120,
     'guides': 120,
+    'logins_page': 120,
     'migrating': 120,
     'operations': 120,
     'recipes': 240,

@@ -78,6 +78,7 @@ static const struct http_route routes[] = {
      .is_act = true},
     {"/tokens/", HTTP_VERB_PUT, http_token_set_limit, http_token_take, .suffix = "/connections",
      .is_act = true},
+    {"/logins", HTTP_VERB_GET, http_logins, http_logins_take},
     {"/clients", HTTP_VERB_GET, http_clients, http_clients_take},
     {"/status", HTTP_VERB_GET, http_status, http_status_take},
     {"/cluster", HTTP_VERB_GET, http_cluster, http_cluster_take},

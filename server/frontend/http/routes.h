@@ -103,6 +103,10 @@ int http_token_set_limit(struct http *http, struct http_request *request);
 int http_token_remove(struct http *http, struct http_request *request);
 void http_token_take(struct http *http, struct session_item *item);
 
+// login_list.c: GET /logins
+int http_logins(struct http *http, struct http_request *request);
+void http_logins_take(struct http *http, struct session_item *item);
+
 // clients.c: GET /clients
 int http_clients(struct http *http, struct http_request *request);
 void http_clients_take(struct http *http, struct session_item *item);

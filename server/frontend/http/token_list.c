@@ -3,9 +3,8 @@
 
 #include <stdlib.h>
 
-#include "proto/model/access/access_event.h"
-#include "proto/model/access/rights_text.h"
-#include "proto/text/calendar.h"
+#include "proto/model/access/access_rows.h"
+#include "proto/text/access_json.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
 #include "server/frontend/http/parameter.h"
@@ -62,10 +61,7 @@ static int find_tokens(const struct http *http, struct bytes rows, struct buffer
     uint64_t now_ms = service_wall_ms(http->config.service);
     while (rows.length > 0) {
         struct access_event token;
-        struct bytes row = bytes_of(rows.data + sizeof(uint32_t), load_be32(rows.data));
-        assert(sizeof(uint32_t) + row.length <= rows.length);
-        rows = bytes_of(row.data + row.length, rows.length - sizeof(uint32_t) - row.length);
-        int err = access_event_decode(row, &token);
+        int err = access_rows_take(&rows, &token);
         if (err != 0) {
             return err;
         }
@@ -76,52 +72,6 @@ static int find_tokens(const struct http *http, struct bytes rows, struct buffer
         }
     }
     return 0;
-}
-
-static void write_list(struct json_writer *to, const char *key, const struct rights_list *list)
-{
-    uint8_t text[RIGHTS_TEXT_BYTES_MAX];
-    json_write_format(to, ",\"%s\":[", key);
-    for (uint32_t i = 0; i < list->count; i++) {
-        json_write_field(to, i > 0 ? "," : "", rights_entry_text(&list->entries[i], text));
-    }
-    json_write(to, "]");
-}
-
-static void write_flag(struct json_writer *to, const char *key, bool value)
-{
-    json_write_format(to, ",\"%s\":%s", key, value ? "true" : "false");
-}
-
-static void write_token(struct json_writer *to, const struct access_event *token)
-{
-    struct bytes encoded = token->rights;
-    struct rights rights;
-    if (rights_decode(&encoded, &rights) != 0) {
-        rights = (struct rights){0}; // they are of a newer version, so this node grants none
-    }
-    json_write_field(to, "{\"name\":", token->name);
-    write_list(to, "produce", &rights.produce);
-    write_list(to, "consume", &rights.consume);
-    if (rights.read.count > 0) {
-        write_list(to, "read", &rights.read);
-    }
-    write_list(to, "trim", &rights.trim);
-    write_flag(to, "monitor", rights.may_monitor);
-    write_flag(to, "delegate", rights.may_delegate);
-    write_flag(to, "admin", rights.is_admin);
-    write_flag(to, "url", rights.is_for_url);
-    uint32_t limit = access_grant_of(token->rights).connections_max;
-    if (limit > 0) {
-        json_write_format(to, ",\"connections_max\":%u", limit);
-    }
-    if (token->expires_ms == 0) {
-        json_write(to, ",\"expires\":null}");
-        return;
-    }
-    char expires[TIMESTAMP_TEXT_LENGTH + 1];
-    timestamp_format(token->expires_ms, expires);
-    json_write_format(to, ",\"expires\":\"%s\"}", expires);
 }
 
 static void send_text(struct http *http, const char *text)
@@ -147,7 +97,7 @@ static void send_page(struct http *http, const struct access_event *tokens, size
         }
         struct json_writer to = http_piece(http);
         json_write(&to, is_document && i > 0 ? "," : "");
-        write_token(&to, &tokens[i]);
+        access_json_write(&to, &tokens[i], (struct bytes){0});
         json_write(&to, is_document ? "" : "\n");
         http_piece_end(http, &to);
     }

@@ -375,6 +375,7 @@ def manage(call):
     call("PUT", "/tokens/shop/expiry?expires=2d")
     call("PUT", "/tokens/shop/connections?connections=9")
     call("GET", "/clients")
+    call("GET", "/logins")
     call("GET", "/tokens")
     call("PUT", "/tokens/shop/rights?monitor")
     call("GET", "/tokens", headers=DOCUMENT)

@@ -189,9 +189,9 @@ export function linesOf(text) {
 
 export function askForToken() {
   showDialog("token-dialog", async (field) => {
-    const token = field("token").trim();
+    const token = field("token").trim().replace(/^Bearer +/i, "");
     if (!/^[!-~]+$/.test(token)) {
-      throw new Problem(401, "This is not a token: a token is one word that begins with weir_");
+      throw new Problem(401, "This is not a token: paste one word that begins with weir_ or eyJ");
     }
     await request("status", {}, token);
     switchToken(token);

@@ -3,7 +3,7 @@
 import { storedToken, switchToken } from "./api.js";
 import { askForToken } from "./dialogs.js";
 import { addressOf, byId, h, patch, redraw } from "./dom.js";
-import { reveal } from "./format.js";
+import { reveal, sentence } from "./format.js";
 import { health, status } from "./monitor.js";
 import { badge, empty } from "./widgets.js";
 
@@ -98,7 +98,9 @@ function drawView() {
   const problem = status.problem;
   if (problem?.status === 401) {
     const title = storedToken() ? "Your token is no longer valid" : "This node needs a token";
-    return [empty(title, "An administrator makes a token with weir access add.",
+    const advice = storedToken() ? sentence(problem.message)
+      : "Use a JWT, or a token that an administrator has made with weir access add.";
+    return [empty(title, advice,
       h("button.primary", { onclick: askForToken }, "Enter a token"))];
   }
   const warning = problem && status.value && h("p.banner.bad", { role: "alert" },

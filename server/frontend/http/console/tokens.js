@@ -3,12 +3,11 @@
 import { Problem, getLines } from "./api.js";
 import { askForToken, changeEverywhere, fillForm, linesOf, showPlanDialog } from "./dialogs.js";
 import { h } from "./dom.js";
-import { dateTime } from "./format.js";
+import { drawLogins } from "./logins.js";
 import { Resource } from "./resource.js";
-import { badge, command, empty, loaded, rowActions, table } from "./widgets.js";
+import { FLAGS, LISTS, describeRights, drawExpiry } from "./rights.js";
+import { command, empty, loaded, rowActions, table } from "./widgets.js";
 
-const LISTS = /** @type {const} */ (["produce", "read", "consume", "trim"]);
-const FLAGS = /** @type {const} */ (["admin", "monitor", "delegate", "url"]);
 const PAUSE_MS = 5000;
 const OWN_TOKEN = "If this tab uses the token, it may lose its access too.";
 
@@ -18,14 +17,6 @@ function pathOf(name) {
     throw new Problem(400, "Give the token a name, such as shop");
   }
   return `tokens/${encodeURIComponent(name)}`;
-}
-
-/** @param {Rights} rights */
-function describeRights(rights) {
-  return [
-    ...FLAGS.filter((flag) => rights[flag]),
-    ...LISTS.filter((key) => rights[key]?.length).map((key) => `${key} ${rights[key]?.join(", ")}`),
-  ].join(" · ") || "none";
 }
 
 /**
@@ -136,15 +127,6 @@ function askToDelete(token, done) {
   });
 }
 
-/** @param {Token} token */
-function drawExpiry({ expires }) {
-  if (!expires) {
-    return h("span.muted", {}, "never");
-  }
-  return Date.parse(expires) <= Date.now() ? badge("bad", "expired")
-    : h("time", { title: dateTime(expires) }, dateTime(expires).slice(0, 10));
-}
-
 /**
  * @param {Token[]} tokens
  * @param {() => void} done
@@ -162,6 +144,7 @@ function drawList(tokens, done) {
 /** @returns {View} */
 export function openView() {
   const tokens = new Resource((signal) => getLines("tokens?all=true", signal), PAUSE_MS);
+  const logins = new Resource((signal) => getLines("logins", signal), PAUSE_MS);
   const done = () => tokens.refresh();
   const draw = () => [
     h("div.toolbar", {},
@@ -174,6 +157,13 @@ export function openView() {
         command("weir access add NAME --admin"),
         h("button", { onclick: askForToken }, "Enter a token"))
       : loaded(tokens, "the tokens", (list) => drawList(list, done))),
+    ...(logins.problem || !logins.value
+      ? [!tokens.problem && h("section.card", {}, loaded(logins, "the logins", () => null))]
+      : drawLogins(logins.value)),
   ];
-  return { draw, close: () => tokens.close() };
+  const close = () => {
+    tokens.close();
+    logins.close();
+  };
+  return { draw, close };
 }

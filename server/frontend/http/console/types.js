@@ -172,3 +172,10 @@
  *   Record<"admin" | "monitor" | "delegate" | "url", boolean>>} Rights
  */
 /** @typedef {Rights & {name: string, expires: string | null}} Token */
+
+/**
+ * @typedef {{kind: "source", name: string, issuer?: string, audience?: string, key_ids?: string[],
+ *   fixed_keys?: boolean}} LoginSource
+ */
+/** @typedef {Token & {kind: "rule", source: string, claims: string[]}} LoginRule */
+/** @typedef {{kind: "block", source: string, login: string, expires: string | null}} LoginBlock */
