@@ -55,7 +55,8 @@ blocking_library = static_library(
   'weir-blocking',
   files(
     'blocking/blocking.c',
-    'blocking/dialing.c',
+    'blocking/certificate.c',
+  'blocking/dialing.c',
     'blocking/driver.c',
     'blocking/look_up.c',
     'blocking/tls.c',

@@ -83,7 +83,8 @@ static int take_options(struct weir *weir, const struct weir_options *options,
         return reason_set(reason, ERR_UNSUPPORTED, "libweir %s does not know this value of on_gone",
                           WEIR_VERSION);
     }
-    if (options->tls || options->tls_ca_file) {
+    if (options->tls || options->tls_ca_file || options->tls_certificate_file ||
+        options->tls_key_file) {
         return reason_set(reason, ERR_UNSUPPORTED,
                           "a client of weir_new has no TLS: use weir_open, or bring your own");
     }
@@ -100,9 +101,8 @@ static int take_options(struct weir *weir, const struct weir_options *options,
     weir->reconnect = options->reconnect;
     weir->continues_on_gone = options->on_gone == WEIR_ON_GONE_CONTINUE;
     weir->only_administers = options->only_administers != 0;
-    weir->has_token = options->token != NULL;
     uint64_t seed = options->seed ? options->seed : (uint64_t)weir->now.ns;
-    int err = options->token ? token_parse(options->token, weir->token, reason) : 0;
+    int err = options->token ? weir_take_token(weir, options->token, reason) : 0;
     err = err ? err : take_limits(weir, options, reason);
     return err ? err
                : roster_init(&weir->roster, has_addresses ? options->addresses : localhost,
@@ -178,6 +178,7 @@ void weir_free(struct weir *weir)
     produces_deinit(&weir->produces);
     requests_deinit(&weir->requests);
     roster_deinit(&weir->roster);
+    buffer_deinit(&weir->token);
     buffer_deinit(&weir->cursor_text);
     buffer_deinit(&weir->accounted);
     buffer_deinit(&weir->after);
@@ -257,11 +258,10 @@ int weir_connected(struct weir *weir, int64_t now_ns)
         return ERR_MEMORY;
     }
     list_init(&connection->node);
-    weir_refresh_token(weir);
-    memcpy(connection->token, weir->token, TOKEN_LENGTH);
+    weir_choose_token(weir, connection);
     struct core_config config = {
         .name = weir->name[0] ? weir->name : NULL,
-        .token = bytes_of(weir->token, weir->has_token ? TOKEN_LENGTH : 0),
+        .token = buffer_bytes(&weir->token),
         .hello_timeout_ms = connect_timeout_ms(weir),
         .silence_ms = weir->silence_ms,
         .continues_on_gone = weir->continues_on_gone,

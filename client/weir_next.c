@@ -89,6 +89,14 @@ void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
     weir_resume(weir);
 }
 
+// The node may lack the key of the client's JWT, and then is busy only until it has fetched the
+// key.
+static bool may_await_key(const struct weir *weir, uint32_t code)
+{
+    struct instant until = instant_add(weir->ready_at, duration_ms(weir->connect_timeout_ms));
+    return code == WIRE_BUSY && weir_has_jwt(weir) && !instant_reached(until, weir->now);
+}
+
 // Whether the node has done nothing because it is not ready, and the request is sent again.
 // Requests for a node's own state do not wait: they are how people find out why it is not ready.
 static bool redirect_request(struct weir *weir, struct asked *asked, const struct reply *reply)
@@ -104,7 +112,11 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
     // A node that has no leader has waited already, and a repair may never come.
     bool waits = !request_type_of(asked->request.kind)->is_diagnostic && code != WIRE_NO_LEADER &&
                  !awaits_repair;
-    if (!is_not_ready || asked->is_here || asked->never_moves) {
+    bool is_pinned = asked->is_here || asked->never_moves;
+    if (may_await_key(weir, code) && (is_pinned || !waits || weir_must_stay(weir))) {
+        return weir_wait_for_node(weir, &asked->refusals, weir->connect_timeout_ms);
+    }
+    if (!is_not_ready || is_pinned) {
         return false;
     }
     int64_t wait_ms = waits ? weir_patience_ms(weir, code) : 0;

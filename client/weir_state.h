@@ -18,7 +18,9 @@ enum { WEIR_QUIET = 100 }; // positive outcome of steps: nothing to hand out, go
 struct connection {
     struct list_node node;
     struct core *core;
-    uint8_t token[TOKEN_LENGTH]; // that was sent in its hello
+    uint64_t credential;         // the number of its token or certificate
+    struct instant renewable_at; // before this, its JWT is too fresh to be replaced
+    bool has_worked;             // the node has served a request
     bool is_token_replaced;      // it is being left for that reason
 };
 
@@ -43,8 +45,10 @@ enum node_readiness {
 struct weir {
     struct roster roster;
     char name[NAME_BYTES_MAX + 1];
-    bool has_token;
-    uint8_t token[TOKEN_LENGTH];
+    struct buffer token; // as a hello has it; empty: none
+    uint64_t credential; // grows when the token, or else the certificate, is replaced
+    bool is_renewing;    // the last connection ended for a new credential
+    void (*refresh_certificate)(struct weir *weir); // NULL: the client has none
     struct instant token_spread_at;  // from then on, all nodes should know a replaced token
     weir_token_source *token_source; // NULL: the token never changes
     void *token_context;
@@ -177,8 +181,16 @@ void weir_on_answer(struct weir *weir, const struct notice *notice);
 
 // --- Tokens ------------------------------------------------------------------------------------
 
-// Takes the program's current token, if it has a source.
-void weir_refresh_token(struct weir *weir);
+static inline bool weir_has_jwt(const struct weir *weir)
+{
+    return weir->token.length > TOKEN_LENGTH;
+}
+
+// Makes the text the client's token. ERR_INVALID with a reason, ERR_MEMORY.
+int weir_take_token(struct weir *weir, const char *text, struct reason *reason) MUST_CHECK;
+
+// Takes the program's current token for a new connection, if it has a source.
+void weir_choose_token(struct weir *weir, struct connection *connection);
 
 // Call this first for each notice of a core. It makes a denial retryable if there is a newer token.
 void weir_check_denial(struct weir *weir, struct connection *connection, struct notice *notice);

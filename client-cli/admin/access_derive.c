@@ -83,6 +83,11 @@ static int read_maker(const struct cli *cli, uint8_t maker_out[TOKEN_LENGTH], st
                           "derive needs a token with the right --delegate: set WEIR_TOKEN, or use "
                           "--token-file");
     }
+    if (token_is_jwt(bytes_of_text(text))) {
+        return reason_set(reason, ERR_INVALID,
+                          "a JWT cannot derive tokens: use a token that was made with `weir access "
+                          "add NAME RIGHTS --delegate'");
+    }
     return token_parse(text, maker_out, reason);
 }
 

@@ -48,7 +48,7 @@ static int open_at_any(const struct cli *cli, const char *const *list, size_t co
     }
     find_socket(*weir_out, always ? -1 : SOCKET_WAIT_MS, access_out, path);
     bool needs_it = always || (*access_out && strcmp(*access_out, "on") == 0);
-    if (!needs_it || !path[0] || connection_options_has_token(&cli->connection)) {
+    if (!needs_it || !path[0] || connection_options_has_credential(&cli->connection)) {
         return 0;
     }
     struct weir *other;
@@ -68,7 +68,7 @@ static bool refuses_tokens(const struct cli *cli, struct weir *weir)
     const struct weir_cluster_action action = {.size = sizeof action, .kind = WEIR_CLUSTER_STATUS};
     const struct weir_result *result;
     uint64_t ticket = 0;
-    if (!connection_options_has_token(&cli->connection) ||
+    if (!connection_options_has_credential(&cli->connection) ||
         weir_cluster(weir, &action, NULL, &ticket) != 0 ||
         weir_wait_result(weir, ticket, SOCKET_WAIT_MS, &result) != 0 ||
         result->err != WEIR_ERR_BUSY) {

@@ -2,6 +2,7 @@
 
 #include "client-cli/common/connection_options.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <poll.h>
 #include <stdatomic.h>
@@ -218,8 +219,17 @@ static const struct option_row rows[] = {
      "With TLS: trust these authorities (PEM) instead of the system's (default: $WEIR_CA, unless "
      "WEIR_TLS=0)",
      AS_TEXT(struct connection_options, ca_file), .complete = COMPLETE_FILE},
+    // Some commands have a --key of their own.
+    {"cert", 0, "FILE", &connection_group,
+     "With TLS: identify with this certificate and its chain (PEM), unless there is a token. It is "
+     "read again after a renewal (default: $WEIR_CERT, unless WEIR_TLS=0)",
+     AS_TEXT(struct connection_options, certificate_file), .complete = COMPLETE_FILE},
+    {"cert-key", 0, "FILE", &connection_group,
+     "The certificate's private key, if it is not in the same file (default: with $WEIR_CERT, "
+     "$WEIR_KEY)",
+     AS_TEXT(struct connection_options, key_file), .complete = COMPLETE_FILE},
     {"token-file", 0, "FILE", &connection_group,
-     "Identify with the token in this file, which is read again when a node refuses the token "
+     "Identify with the token or JWT in this file, which is read again when a node refuses it "
      "(default: with $WEIR_TOKEN)",
      AS_TEXT(struct connection_options, token_file), .complete = COMPLETE_FILE},
     {"insecure", 0, NULL, &connection_group,
@@ -237,10 +247,38 @@ static const struct option_row rows[] = {
 const struct option_set connection_option_set = {rows, check_environment,
                                                  .is_for_connection = true};
 
-bool connection_options_has_token(const struct connection_options *connection)
+static bool has_token(const struct connection_options *connection)
 {
     return connection->is_remote ? connection->token_file != NULL
                                  : first_of(connection->token_file, "WEIR_TOKEN", NULL) != NULL;
+}
+
+// WEIR_KEY belongs to WEIR_CERT, so it does not count alone or with --cert.
+static void choose_tls(const struct connection_options *connection, struct weir_options *out)
+{
+    bool is_given = connection->has_tls || connection->ca_file || connection->certificate_file ||
+                    connection->key_file;
+    const char *wish = connection->is_remote ? "0" : first_of(NULL, "WEIR_TLS", "");
+    bool inherits = !connection->is_remote && (is_given || strcmp(wish, "0") != 0);
+    out->tls_ca_file = connection->ca_file;
+    out->tls_certificate_file = connection->certificate_file;
+    out->tls_key_file = connection->key_file;
+    if (inherits) {
+        out->tls_ca_file = first_of(connection->ca_file, "WEIR_CA", NULL);
+    }
+    if (inherits && !connection->certificate_file && first_of(NULL, "WEIR_CERT", NULL)) {
+        out->tls_certificate_file = getenv("WEIR_CERT");
+        out->tls_key_file = first_of(connection->key_file, "WEIR_KEY", NULL);
+    }
+    out->tls = is_given || out->tls_ca_file || out->tls_certificate_file ||
+               (*wish && strcmp(wish, "0") != 0);
+}
+
+bool connection_options_has_credential(const struct connection_options *connection)
+{
+    struct weir_options options;
+    choose_tls(connection, &options);
+    return has_token(connection) || options.tls_certificate_file;
 }
 
 static atomic_bool has_systemd_token;
@@ -256,12 +294,14 @@ static int read_token(const char *path, bool is_remote, char out[CONNECTION_TOKE
 {
     char *own = getenv("WEIR_TOKEN");
     FILE *file = path ? fopen(path, "re") : fmemopen(own, strlen(own), "r");
-    bool is_read = file && fscanf(file, "\xef\xbb\xbf") == 0 && fscanf(file, "%255s", out) == 1;
+    static_assert(CONNECTION_TOKEN_SIZE == 16383 + 1, "the width below");
+    bool is_read = file && fscanf(file, "\xef\xbb\xbf") == 0 && fscanf(file, "%16383s", out) == 1;
     int error = !file || ferror(file) ? errno : 0;
     if (file) {
         fclose(file);
     }
-    if (error == ENOENT && strncmp(path, "weir_", 5) == 0) {
+    if ((error == ENOENT || error == ENAMETOOLONG) &&
+        (strncmp(path, "weir_", 5) == 0 || strncmp(path, "eyJ", 3) == 0)) {
         return reason_set(reason, ERR_IO,
                           "--token-file wants the name of a file, and this one does not exist%s",
                           is_remote ? "" : ": to give the token itself, set WEIR_TOKEN");
@@ -277,18 +317,14 @@ static int read_token(const char *path, bool is_remote, char out[CONNECTION_TOKE
 int connection_options_secure(const struct connection_options *connection, struct weir_options *out,
                               char token[CONNECTION_TOKEN_SIZE], struct reason *reason)
 {
-    bool is_remote = connection->is_remote;
-    const char *ca_file =
-        is_remote ? connection->ca_file : first_of(connection->ca_file, "WEIR_CA", NULL);
-    const char *wish = is_remote ? "0" : first_of(NULL, "WEIR_TLS", ca_file ? "1" : "0");
-    out->tls = connection->has_tls || connection->ca_file || strcmp(wish, "0") != 0;
-    out->tls_ca_file = out->tls ? ca_file : NULL;
+    choose_tls(connection, out);
     out->insecure = connection->is_insecure;
     if (connection->token_file && systemd_is_copy(connection->token_file)) {
         atomic_store(&has_systemd_token, true);
     }
-    out->token = connection_options_has_token(connection) ? token : NULL;
-    return out->token ? read_token(connection->token_file, is_remote, token, reason) : 0;
+    out->token = has_token(connection) ? token : NULL;
+    return out->token ? read_token(connection->token_file, connection->is_remote, token, reason)
+                      : 0;
 }
 
 // `weir access add ... > FILE` leaves the file empty for a moment, so a file that was just changed

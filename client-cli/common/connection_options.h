@@ -22,6 +22,8 @@ struct connection_options {
     const char *port;
     const char *socket_path;
     const char *ca_file;
+    const char *certificate_file;
+    const char *key_file;
     const char *token_file;
     const char *cluster;         // if not NULL, only nodes of the cluster with this uuid are used
     const char *client_name;     // NULL: the command and its version
@@ -61,9 +63,9 @@ void connection_addresses_rotate(const struct connection_addresses *addresses, s
 // The index of the client's address; 0 if the client went on to the node's Unix socket.
 size_t connection_addresses_find(const struct connection_addresses *addresses, struct weir *weir);
 
-// What a connection is made with besides: TLS, as given, else as WEIR_TLS and WEIR_CA say; and the
-// token, from its file, else WEIR_TOKEN. `token` must last until the client is made. ERR_IO and
-// ERR_INVALID with a reason.
+// What a connection is made with besides: TLS, as given, else as WEIR_TLS, WEIR_CA, WEIR_CERT and
+// WEIR_KEY say; and the token, from its file, else WEIR_TOKEN. `token` must last until the client
+// is made. ERR_IO and ERR_INVALID with a reason.
 enum { CONNECTION_TOKEN_SIZE = WEIR_TOKEN_TEXT_SIZE };
 int connection_options_secure(const struct connection_options *options, struct weir_options *out,
                               char token[CONNECTION_TOKEN_SIZE], struct reason *reason) MUST_CHECK;
@@ -71,8 +73,8 @@ int connection_options_secure(const struct connection_options *options, struct w
 // Makes the client use the new token when the one in --token-file is replaced.
 void connection_options_follow_token(const struct connection_options *options, struct weir *weir);
 
-// Whether there is a token.
-bool connection_options_has_token(const struct connection_options *options);
+// Whether there is a token or a certificate.
+bool connection_options_has_credential(const struct connection_options *options);
 
 // "host:port", with brackets where the host is an IPv6 address.
 void connection_address_format(const char *host, const char *port,

@@ -17,7 +17,7 @@
 
 static bool begins_with_option(const char *text)
 {
-    static const char *const OPTIONS[] = {"--ca", "--tls", "--insecure", "--token-file"};
+    static const char *const OPTIONS[] = {"--ca", "--cert", "--tls", "--insecure", "--token-file"};
     for (size_t i = 0; i < sizeof OPTIONS / sizeof *OPTIONS; i++) {
         size_t length = strlen(OPTIONS[i]);
         if (strncmp(text, OPTIONS[i], length) == 0 && !isalnum((unsigned char)text[length])) {
@@ -73,8 +73,9 @@ static int read_secrets(struct link_end *end, struct weir_options *options,
     if (err != 0) {
         return link_end_fail(end, err, why.text);
     }
-    uint8_t parsed[TOKEN_LENGTH];
-    err = options->token ? token_parse(token, parsed, &why) : 0;
+    uint8_t room[TOKEN_LENGTH];
+    struct bytes parsed;
+    err = options->token ? token_of_text(bytes_of_text(token), room, &parsed, &why) : 0;
     if (err != 0) {
         const char *path = end->options->token_file;
         char text[LINK_STUCK_SIZE];
@@ -89,11 +90,21 @@ int link_end_check_files(struct link_end *end)
     struct weir_options options = {0};
     char token[CONNECTION_TOKEN_SIZE];
     int err = read_secrets(end, &options, token);
-    if (err == 0 && options.tls_ca_file && access(options.tls_ca_file, R_OK) != 0) {
-        char text[LINK_STUCK_SIZE];
-        message_format(text, sizeof text, "cannot read the authorities in %s: %s",
-                       options.tls_ca_file, strerror(errno));
-        return link_end_fail(end, ERR_IO, text);
+    const struct {
+        const char *content;
+        const char *path;
+    } files[] = {{"authorities", options.tls_ca_file},
+                 {"client's certificate", options.tls_certificate_file},
+                 {"client's key", options.tls_key_file}};
+    for (size_t i = 0; err == 0 && i < sizeof files / sizeof *files; i++) {
+        const char *path = files[i].path;
+        if (path && access(path, R_OK) != 0) {
+            char text[LINK_STUCK_SIZE];
+            message_format(text, sizeof text, "cannot read the %s in %s: %s", files[i].content,
+                           strstr(path, "-----BEGIN") ? "a file whose name is PEM text" : path,
+                           strerror(errno));
+            return link_end_fail(end, ERR_IO, text);
+        }
     }
     return err;
 }

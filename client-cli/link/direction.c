@@ -106,7 +106,9 @@ static int read_position(struct direction *direction)
     uint64_t version = 0;
     const struct weir_event *newest = NULL;
     int outcome = link_end_read_newest(&direction->target, copier->name, &version, &newest);
-    if (outcome == WEIR_ERR_DENIED && connection_options_has_token(direction->target.options)) {
+    if (outcome == WEIR_ERR_DENIED &&
+        connection_options_has_credential(direction->target.options) &&
+        weir_last_detail(direction->target.weir) != WEIR_DETAIL_UNKNOWN_TOKEN) {
         char text[LINK_STUCK_SIZE];
         snprintf(text, sizeof text, "cannot read the position in %s: " LINK_RIGHT_ADVICE,
                  copier->name, copier->config.rules.name);

@@ -75,6 +75,12 @@ static bool is_named(const char *variable, const char *name)
     return strncmp(variable, name, length) == 0 && variable[length] == '=';
 }
 
+static bool has_tls(const struct connection_options *connection)
+{
+    return connection->has_tls || connection->ca_file || connection->certificate_file ||
+           connection->key_file;
+}
+
 static bool is_overridden(const char *variable, const struct connection_options *connection)
 {
     if (is_named(variable, "WEIR_SOCKET")) {
@@ -84,7 +90,13 @@ static bool is_overridden(const char *variable, const struct connection_options 
         return has_address(connection) && !connection->socket_path;
     }
     if (is_named(variable, "WEIR_TLS")) {
-        return connection->has_tls || connection->ca_file;
+        return has_tls(connection);
+    }
+    if (is_named(variable, "WEIR_CERT")) {
+        return connection->certificate_file;
+    }
+    if (is_named(variable, "WEIR_KEY")) {
+        return connection->certificate_file || connection->key_file;
     }
     return is_named(variable, "WEIR_CA") && connection->ca_file;
 }
@@ -131,11 +143,17 @@ static int add_connection(struct command_environment *environment,
     } else if (has_address(connection)) {
         err = add_hosts(environment, connection);
     }
-    if (err == 0 && (connection->has_tls || connection->ca_file)) {
+    if (err == 0 && has_tls(connection)) {
         err = add(environment, "WEIR_TLS=1");
     }
     if (err == 0 && connection->ca_file) {
         err = add_path(environment, "WEIR_CA", connection->ca_file, PATH_MAX - 1);
+    }
+    if (err == 0 && connection->certificate_file) {
+        err = add_path(environment, "WEIR_CERT", connection->certificate_file, PATH_MAX - 1);
+    }
+    if (err == 0 && connection->key_file) {
+        err = add_path(environment, "WEIR_KEY", connection->key_file, PATH_MAX - 1);
     }
     return err;
 }

@@ -13,9 +13,9 @@ struct command_environment {
 
 void command_environment_deinit(struct command_environment *environment);
 
-// Copies `inherited`, and sets WEIR_HOST and WEIR_PORT or WEIR_SOCKET, WEIR_TLS and WEIR_CA where
-// the options override them, so that `weir` in a command reaches the same nodes. Adds no token.
-// `variables` is not NULL afterwards. WEIR_ERR_MEMORY.
+// Copies `inherited`, and sets WEIR_HOST and WEIR_PORT or WEIR_SOCKET, WEIR_TLS, WEIR_CA,
+// WEIR_CERT and WEIR_KEY where the options override them, so that `weir` in a command reaches the
+// same nodes. Adds no token. `variables` is not NULL afterwards. WEIR_ERR_MEMORY.
 int command_environment_inherit(struct command_environment *environment, char *const *inherited,
                                 const struct connection_options *connection) WEIR_MUST_CHECK;
 

@@ -156,8 +156,9 @@ const struct syntax exec_syntax = {
     .notes =
         "Run it several times, on any node, to share the events. The first SIGINT or SIGTERM is "
         "passed on to the commands, and no more are started; the second one kills them.\n\n"
-        "The connection options are passed on in WEIR_HOST and WEIR_PORT or WEIR_SOCKET, WEIR_TLS "
-        "and WEIR_CA, so `weir' in the command uses the same nodes. --token-file is not passed on: "
+        "The connection options are passed on in WEIR_HOST and WEIR_PORT or WEIR_SOCKET, "
+        "WEIR_TLS, WEIR_CA, WEIR_CERT and WEIR_KEY, so `weir' in the command uses the same nodes. "
+        "--token-file is not passed on: "
         "write `weir --token-file FILE produce' in the command, which also works after the token "
         "is rotated. An inherited WEIR_TOKEN stays, but is never renewed.\n\n"
         "The data is passed on as it is: if it does not end with a newline, `read' in a shell "

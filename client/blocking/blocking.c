@@ -76,11 +76,14 @@ static void on_dialled(struct weir *weir, int outcome, int fd, const struct reas
         lose(weir, outcome, reason->text);
         return;
     }
+    if (weir->refresh_certificate) {
+        weir->refresh_certificate(weir);
+    }
     if (driver_take(weir->driver, fd, weir_address(weir)) != 0) {
         lose(weir, ERR_MEMORY, err_text(ERR_MEMORY));
         return;
     }
-    if (weir->has_token && !weir->driver->is_insecure && !driver_is_private(weir->driver)) {
+    if (weir->token.length > 0 && !weir->driver->is_insecure && !driver_is_private(weir->driver)) {
         struct reason why;
         reason_set(&why, ERR_DENIED,
                    "%s is on another machine, and everyone on the way there could read the token: "
@@ -358,6 +361,29 @@ static int wait_ready(struct weir *weir, int64_t timeout_ms, struct weir_reason 
     return 0;
 }
 
+static void refresh_certificate(struct weir *weir)
+{
+    bool is_new = certificate_refresh(weir->driver->certificate, weir->driver->trust);
+    weir->credential += is_new && weir->token.length == 0; // otherwise the token decides
+}
+
+static int use_tls(struct weir *weir, const struct weir_options *options, struct reason *reason)
+{
+    struct driver *driver = weir->driver;
+    const char *file = options->tls_certificate_file;
+    if (options->tls_key_file && !file) {
+        return reason_set(reason, ERR_INVALID, "a key needs its certificate: name it with --cert");
+    }
+    bool has_tls = options->tls || options->tls_ca_file || file;
+    int err = has_tls ? driver_use_tls(driver, options->tls_ca_file, reason) : 0;
+    if (err != 0 || !file) {
+        return err;
+    }
+    weir->refresh_certificate = refresh_certificate;
+    return certificate_new(file, options->tls_key_file, driver->trust, &driver->certificate,
+                           reason);
+}
+
 int weir_open(const struct weir_options *options, int64_t timeout_ms, struct weir **weir_out,
               struct weir_reason *reason)
 {
@@ -371,7 +397,7 @@ int weir_open(const struct weir_options *options, int64_t timeout_ms, struct wei
     const struct weir_options given = seeded;
     seeded.size = sizeof seeded;
     seeded.tls = false; // it is this layer's affair
-    seeded.tls_ca_file = NULL;
+    seeded.tls_ca_file = seeded.tls_certificate_file = seeded.tls_key_file = NULL;
     if (seeded.seed == 0) {
         (void)!getrandom(&seeded.seed, sizeof seeded.seed, GRND_NONBLOCK);
     }
@@ -387,8 +413,7 @@ int weir_open(const struct weir_options *options, int64_t timeout_ms, struct wei
         weir_free(weir);
         return give_reason(reason, WEIR_ERR_MEMORY, err_text(ERR_MEMORY));
     }
-    bool has_tls = given.tls || given.tls_ca_file;
-    outcome = has_tls ? driver_use_tls(driver, given.tls_ca_file, &why) : 0;
+    outcome = use_tls(weir, &given, &why);
     outcome = outcome != 0
                   ? give_reason(reason, outcome, why.text[0] ? why.text : err_text(outcome))
                   : wait_ready(weir, timeout_ms, reason);

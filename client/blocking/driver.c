@@ -21,6 +21,7 @@ struct driver *driver_new_like(const struct driver *driver)
     struct driver *other = driver_new(driver->is_insecure);
     if (other) {
         other->trust = driver->trust;
+        other->certificate = driver->certificate;
         other->is_trust_borrowed = true;
     }
     return other;
@@ -47,6 +48,7 @@ void driver_free(struct driver *driver)
     dialing_end(&driver->dialing);
     if (!driver->is_trust_borrowed) {
         tls_settings_free(driver->trust);
+        certificate_free(driver->certificate);
     }
     free(driver->ca_file);
     free(driver);
@@ -93,7 +95,7 @@ int driver_take(struct driver *driver, int fd, const char *address)
     }
     refresh_trust(driver);
     driver->node.address = address;
-    driver->tls = tls_node_connect(&driver->node, driver->trust, fd);
+    driver->tls = tls_node_connect(&driver->node, driver->trust, driver->certificate, fd);
     return driver->tls ? 0 : ERR_MEMORY;
 }
 

@@ -12,17 +12,18 @@
 
 struct driver {
     struct dialing dialing;
-    struct instant dial_until;  // then the next address of the name is tried, if there is one
-    int64_t wall_seconds;       // when it last looked for output
-    struct ssl_ctx_st *trust;   // NULL: without TLS
-    bool is_trust_borrowed;     // from a driver that outlives this one
-    char *ca_file;              // NULL: the system's authorities
-    struct file_stamp ca_stamp; // of the file that `trust` was read from
-    struct tls_node node;       // whom it is with
-    struct tls *tls;            // of fd; until weir_connected is called its handshake goes on
-    bool is_insecure;           // a token may go to other machines without TLS
-    int fd;                     // -1: none
-    bool is_broken;             // nothing can be sent any more; what came before is still received
+    struct instant dial_until;       // then the next address of the name is tried, if there is one
+    int64_t wall_seconds;            // when it last looked for output
+    struct ssl_ctx_st *trust;        // NULL: without TLS
+    struct certificate *certificate; // NULL: none
+    bool is_trust_borrowed;          // with the certificate, from a driver that outlives this one
+    char *ca_file;                   // NULL: the system's authorities
+    struct file_stamp ca_stamp;      // of the file that `trust` was read from
+    struct tls_node node;            // whom it is with
+    struct tls *tls;                 // of fd; until weir_connected is called its handshake goes on
+    bool is_insecure;                // a token may go to other machines without TLS
+    int fd;                          // -1: none
+    bool is_broken; // nothing can be sent any more; what came before is still received
     uint32_t turns;
     uint64_t losses;   // connections, and attempts to connect: each is a notice
     int64_t turned_ns; // when acknowledgements were sent last
@@ -31,8 +32,8 @@ struct driver {
 // Returns NULL if there is no memory.
 struct driver *driver_new(bool is_insecure);
 
-// Makes a driver with the same settings. It borrows the authorities, so free it before `driver`
-// connects again.
+// Makes a driver with the same settings. It borrows the authorities and the certificate, so free it
+// before `driver` connects again.
 struct driver *driver_new_like(const struct driver *driver);
 
 void driver_free(struct driver *driver);

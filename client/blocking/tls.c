@@ -153,11 +153,13 @@ static bool expect_host(SSL *ssl, const char *address)
            SSL_set_tlsext_host_name(ssl, host) == 1; // which takes no empty name
 }
 
-struct tls *tls_node_connect(struct tls_node *node, struct ssl_ctx_st *trust, int fd)
+struct tls *tls_node_connect(struct tls_node *node, struct ssl_ctx_st *trust,
+                             const struct certificate *certificate, int fd)
 {
     SSL *ssl = SSL_new(trust);
     node->refused.text[0] = '\0';
-    if (ssl && SSL_set_app_data(ssl, node) == 1 && expect_host(ssl, node->address)) {
+    if (ssl && SSL_set_app_data(ssl, node) == 1 && expect_host(ssl, node->address) &&
+        (!certificate || certificate_offer(certificate, ssl))) {
         SSL_set_connect_state(ssl);
         return tls_new(ssl, fd);
     }

@@ -1,6 +1,7 @@
 // Which nodes a client trusts: with TLS (proto/tls), the node is the one that was asked for.
 #pragma once
 
+#include "client/blocking/certificate.h"
 #include "proto/base/err.h"
 #include "proto/tls/tls.h"
 
@@ -19,8 +20,9 @@ struct tls_node {
     struct reason refused; // why its certificate is not accepted
 };
 
-// The node must outlive the connection. NULL: no memory.
-struct tls *tls_node_connect(struct tls_node *node, struct ssl_ctx_st *trust, int fd);
+// The node must outlive the connection. `certificate` may be NULL. NULL: no memory.
+struct tls *tls_node_connect(struct tls_node *node, struct ssl_ctx_st *trust,
+                             const struct certificate *certificate, int fd);
 
 // Positive outcome: not yet.
 enum { TLS_WAITS = 1 };

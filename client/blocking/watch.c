@@ -86,11 +86,9 @@ static void add_scout(struct watch *watch, const struct weir *weir, uint32_t ind
         return;
     }
     scout->cluster = weir->cluster;
-    scout->has_token = weir->has_token;
-    memcpy(scout->token, weir->token, sizeof scout->token);
     scout->driver = driver_new_like(weir->driver);
     scout->driver_free = driver_free;
-    if (!scout->driver) {
+    if (!scout->driver || buffer_append(&scout->token, buffer_bytes(&weir->token)) != 0) {
         weir_free(scout);
         return;
     }

@@ -53,6 +53,7 @@ int core_new(const struct core_config *config, struct instant now, struct core *
     uint32_t silence_ms = config->silence_ms ? config->silence_ms : SILENCE_MS_DEFAULT;
     core->hello_until = instant_add(now, duration_ms(hello_ms));
     core->silence = duration_ms((silence_ms + 1) / 2);
+    core->has_jwt = config->token.length > TOKEN_LENGTH;
     core->heard = now;
     core->pinged = INSTANT_NEVER;
     core->data_bytes_max = EVENT_DATA_BYTES_DEFAULT;

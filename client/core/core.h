@@ -22,7 +22,7 @@ enum {
 // Zero values mean the defaults.
 struct core_config {
     const char *name;          // of the program, for the node's log; copied by the call
-    struct bytes token;        // TOKEN_LENGTH bytes, or none; copied by the call
+    struct bytes token;        // as a hello has it, or none; copied by the call
     uint32_t hello_timeout_ms; // 10 s
     uint32_t silence_ms;       // fails when nothing was heard for so long while something is
                                // awaited, a ping included: 20 s

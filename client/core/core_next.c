@@ -306,6 +306,13 @@ static int decode_reply(struct core *core, struct bytes message, struct reply *r
     return outcome;
 }
 
+// A node that does not know JWTs finds the hello's token too long.
+static bool is_refusal_of_jwts(const struct core *core, const struct reply *reply)
+{
+    return !core->is_ready && core->has_jwt && reply->kind == REPLY_ERROR &&
+           reply->error.code == WIRE_MALFORMED;
+}
+
 static int on_message(struct core *core, struct bytes message, struct notice *notice)
 {
     int outcome = decode_reply(core, message, &notice->reply);
@@ -321,6 +328,11 @@ static int on_message(struct core *core, struct bytes message, struct notice *no
     notice->message = message;
     if (!core->is_ready && reply->kind != REPLY_HELLO && reply->kind != REPLY_ERROR) {
         return protocol_error(core, "its first message is not hello");
+    }
+    if (is_refusal_of_jwts(core, reply)) {
+        return reason_set(&core->reason, ERR_VERSION,
+                          "this node is too old for JWTs: upgrade it, or use a token of `weir "
+                          "access add'");
     }
     struct pending_request *request = pending_find(&core->produces, reply->id);
     if (request) {

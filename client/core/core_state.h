@@ -24,6 +24,7 @@ struct core {
     struct pending others;
     struct resumable resumable;
     struct client_subscription *subscriptions;
+    bool has_jwt;
     bool is_ready;
     uint64_t data_bytes_max;
     struct buffer held;   // by the node when it said hello: a cursor

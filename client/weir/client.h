@@ -77,8 +77,8 @@ struct weir_options {
     bool tls;
     const char *tls_ca_file; // PEM of the authorities to trust instead of the system's; implies tls
 
-    const char *token; // who the client is, "weir_..."; NULL: nobody. Without TLS, a client of
-                       // weir_open only gives it to nodes on its own machine
+    const char *token; // who the client is: "weir_..." or a JWT; NULL: nobody. Without TLS, a
+                       // client of weir_open only gives it to nodes on its own machine
     bool insecure;     // for weir_open: also to others, where everyone on the way can read it
 
     uint64_t on_gone; // an enum weir_on_gone; this wide, so that it lies past the earlier padding
@@ -86,6 +86,11 @@ struct weir_options {
     // The client neither produces nor reads events. If its token has --admin or --monitor, a node
     // that has its maximum of connections still accepts it.
     uint64_t only_administers; // 0 or 1
+
+    // For weir_open: log in with this certificate, unless there is a token. Implies tls. Files that
+    // have changed are read again, whenever a token source would be called, and to the same effect.
+    const char *tls_certificate_file; // PEM: the client's certificate, and then its chain
+    const char *tls_key_file;         // PEM without a password; NULL: it is in the same file
 };
 
 // Makes a client that does no I/O. Nothing happens before the first weir_tick. `now_ns`: see
@@ -94,10 +99,10 @@ struct weir_options {
 WEIR_API int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **weir_out,
                       struct weir_reason *reason) WEIR_MUST_CHECK;
 
-enum { WEIR_TOKEN_TEXT_SIZE = 256 };
+enum { WEIR_TOKEN_TEXT_SIZE = 16384 }; // a JWT may have 15,000 characters
 
-// Writes the program's current token ("weir_...") as a C string, for example from a file. Returns
-// false if it cannot. It must not call the library.
+// Writes the program's current token ("weir_..." or a JWT) as a C string, for example from a file.
+// Returns false if it cannot. It must not call the library.
 typedef bool weir_token_source(void *context, char token_out[WEIR_TOKEN_TEXT_SIZE]);
 
 // Lets a client that was made with a token survive its rotation. The client calls `source` for each
@@ -105,6 +110,9 @@ typedef bool weir_token_source(void *context, char token_out[WEIR_TOKEN_TEXT_SIZ
 // to the same node, even with WEIR_RECONNECT_NEVER. Subscriptions and attachments continue, and the
 // denied produces and reads are sent again. If the token is unchanged, or `source` fails or gives
 // an invalid text, the client keeps its token and the denial is final. NULL: no source.
+//
+// A node ends the connection when its JWT expires, and the client goes on in the same way. `source`
+// may get a new JWT at each call: if that is denied at once too, the denial is final.
 WEIR_API void weir_set_token_source(struct weir *weir, weir_token_source *source, void *context);
 
 // Whether wildcards match a dot at the beginning of a name's part, as in "/users/.bob".

@@ -45,7 +45,7 @@ enum weir_err {
 enum weir_detail {
     WEIR_DETAIL_NONE = 0,
     WEIR_DETAIL_NEEDS_TOKEN = 1,   // DENIED: the node needs a token, and the client has none
-    WEIR_DETAIL_UNKNOWN_TOKEN = 2, // DENIED: it was removed, has expired or is of another cluster
+    WEIR_DETAIL_UNKNOWN_TOKEN = 2, // DENIED: the token or login is not valid, or no longer
     WEIR_DETAIL_MAYBE_GONE = 3,    // GONE: the node cannot tell whether the reader lost an event
     WEIR_DETAIL_CONCURRENCY_CHANGED = 4, // BUSY: the subscription is full; its limit was changed
     WEIR_DETAIL_CUT_OFF = -1, // the client has left its node for a node that reaches more members

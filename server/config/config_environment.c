@@ -65,7 +65,8 @@ static int set_variable(struct config *config, const char *name, const char *tex
         return 0;
     }
     if (strcmp(name, "WEIR_HOST") != 0 && strcmp(name, "WEIR_TLS") != 0 &&
-        strcmp(name, "WEIR_CA") != 0 && strcmp(name, "WEIR_TOKEN") != 0) {
+        strcmp(name, "WEIR_CA") != 0 && strcmp(name, "WEIR_TOKEN") != 0 &&
+        strcmp(name, "WEIR_CERT") != 0 && strcmp(name, "WEIR_KEY") != 0) {
         config_warn(config, "ignoring the unknown environment variable %.100s", name);
     }
     return 0;

@@ -61,7 +61,7 @@ static void setup(void)
     SSL_set_mode(node, SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
     ck_assert_int_eq(tls_trust_new(ca_file, &trust, &reason), 0);
     named = (struct tls_node){.address = "node.example.:3000"};
-    client = tls_node_connect(&named, trust, ends[CLIENT]);
+    client = tls_node_connect(&named, trust, NULL, ends[CLIENT]);
     ck_assert_ptr_nonnull(client);
 }
 

@@ -480,7 +480,8 @@ START_TEST(an_empty_variable_counts_as_not_set_and_an_unknown_one_is_warned_of)
     struct reason reason = {0};
     config_init(&config);
     ck_assert_int_eq(read_variables(&config, &reason, "WEIR_PORT=", "WEIR_HOST=h", "WEIR_TLS=1",
-                                    "WEIR_CA=ca.pem", "WEIR_PROT=1", "PATH=/"),
+                                    "WEIR_CA=ca.pem", "WEIR_CERT=c.pem", "WEIR_KEY=c.key",
+                                    "WEIR_PROT=1", "PATH=/"),
                      0);
     ck_assert_uint_eq(config.port, 3000);
     ck_assert_uint_eq(config.warnings_count, 1);
