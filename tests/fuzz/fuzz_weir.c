@@ -112,6 +112,10 @@ static void look_at_result(const struct weir_result *result)
     while (weir_result_consumer(result, &consumer) == 0) {
         assert(consumer->client.length <= 255);
     }
+    const struct weir_login_row *login;
+    while (weir_result_login(result, &login) == 0) {
+        assert((login->kind == WEIR_LOGIN_RULE) == (login->rights != NULL));
+    }
     const struct weir_token *token;
     while (weir_result_token(result, &token) == 0) {
         assert(token->produce_count <= 32 && token->consume_count <= 32);

@@ -127,6 +127,7 @@ unit_tests += {
   'proto/text': {
     'dependencies': [text, dependency('jansson')],
     'names': [
+      'access_json',
       'backup_list',
       'backup_object',
       'calendar',
@@ -704,6 +705,7 @@ unit_tests += {
       'core/pending',
       'handed',
       'weir_access',
+      'weir_logins',
       'weir_attach',
       'weir_connection',
       'weir_detach',

@@ -11,8 +11,8 @@ static struct connection_addresses addresses;
 
 static void setup(void)
 {
-    static const char *const variables[] = {"WEIR_HOST", "WEIR_PORT", "WEIR_SOCKET",
-                                            "WEIR_TLS",  "WEIR_CA",   "WEIR_TOKEN"};
+    static const char *const variables[] = {"WEIR_HOST", "WEIR_PORT",  "WEIR_SOCKET", "WEIR_TLS",
+                                            "WEIR_CA",   "WEIR_TOKEN", "WEIR_CERT",   "WEIR_KEY"};
     options = (struct connection_options){0};
     for (size_t i = 0; i < sizeof variables / sizeof variables[0]; i++) {
         ck_assert_int_eq(unsetenv(variables[i]), 0);
@@ -82,6 +82,36 @@ START_TEST(flags_beat_the_environment)
 }
 END_TEST
 
+static void expect_certificate(const char *file, const char *key_file)
+{
+    struct weir_options secure = {0};
+    char token[CONNECTION_TOKEN_SIZE];
+    ck_assert_int_eq(connection_options_secure(&options, &secure, token, NULL), 0);
+    ck_assert_pstr_eq(secure.tls_certificate_file, file);
+    ck_assert_pstr_eq(secure.tls_key_file, key_file);
+    ck_assert(secure.tls == (file != NULL));
+    ck_assert(connection_options_has_credential(&options) == (file != NULL));
+}
+
+START_TEST(the_key_of_the_environment_belongs_to_its_certificate)
+{
+    ck_assert_int_eq(setenv("WEIR_KEY", "env.key", 1), 0);
+    expect_certificate(NULL, NULL);
+    ck_assert_int_eq(setenv("WEIR_CERT", "env.pem", 1), 0);
+    expect_certificate("env.pem", "env.key");
+    options.is_remote = true;
+    expect_certificate(NULL, NULL);
+    options.is_remote = false;
+    ck_assert_int_eq(setenv("WEIR_TLS", "0", 1), 0);
+    expect_certificate(NULL, NULL);
+    PARSE("--cert", "own.pem");
+    expect_certificate("own.pem", NULL);
+    options.certificate_file = NULL;
+    PARSE("--cert-key", "own.key");
+    expect_certificate("env.pem", "own.key");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client-cli/connection_options");
@@ -89,6 +119,7 @@ int main(void)
         lists_keep_their_order_over_all_flags,
         addresses_of_ipv6_are_told_from_ports,
         flags_beat_the_environment,
+        the_key_of_the_environment_belongs_to_its_certificate,
     };
     for (size_t i = 0; i < sizeof tests / sizeof *tests; i++) {
         TCase *test_case = tcase_create(tests[i]->name);
