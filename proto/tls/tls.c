@@ -17,8 +17,6 @@
 #include <string.h>
 #include <sys/socket.h>
 
-#include "proto/base/bytes.h"
-
 enum {
     SEND_BYTES_MAX = 128 * 1024, // in one call
     KEPT_BYTES_MAX = 512 * 1024, // only one that wants endless answers of TLS itself gets there
@@ -271,6 +269,32 @@ ssize_t tls_send(struct tls *tls, const struct iovec *pieces, size_t count)
 bool tls_is_established(const struct tls *tls)
 {
     return SSL_is_init_finished(tls->ssl);
+}
+
+static int append_certificate(struct buffer *out, const X509 *certificate)
+{
+    uint8_t *der = NULL;
+    int length = i2d_X509(certificate, &der);
+    int err = length > 0 ? buffer_append(out, bytes_of(der, (size_t)length)) : ERR_MEMORY;
+    OPENSSL_free(der);
+    return err;
+}
+
+// Parsed names and certificates take many times the memory of their DER.
+int tls_steal_certificates(struct tls *tls, struct buffer *out)
+{
+    assert(SSL_is_server(tls->ssl));
+    SSL_set_client_CA_list(tls->ssl, NULL);
+    const X509 *own = SSL_get0_peer_certificate(tls->ssl);
+    int err = own == NULL ? 0 : append_certificate(out, own);
+    STACK_OF(X509) *chain = SSL_get_peer_cert_chain(tls->ssl); // on a server, without `own`
+    while (err == 0 && sk_X509_num(chain) > 0) {
+        X509 *next = sk_X509_shift(chain);
+        err = append_certificate(out, next);
+        X509_free(next);
+    }
+    ERR_clear_error();
+    return err;
 }
 
 bool tls_is_blocked(const struct tls *tls)

@@ -8,7 +8,7 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
-#include "proto/base/err.h"
+#include "proto/base/bytes.h"
 
 struct ssl_ctx_st; // SSL_CTX
 struct ssl_st;     // SSL
@@ -40,6 +40,10 @@ int tls_greet(struct tls *tls);
 
 // Whether the handshake is done.
 bool tls_is_established(const struct tls *tls);
+
+// For a server, once after the handshake: appends the client's certificate and then its chain, in
+// DER, if it has shown any. It also frees the handshake's copies where it can. ERR_MEMORY.
+int tls_steal_certificates(struct tls *tls, struct buffer *out) MUST_CHECK;
 
 // As recv, with room for TLS_RECEIVE_MIN bytes at least. Nothing is left behind that poll would not
 // see, but for an end: see tls_has_ended. -1 with EPROTO: not TLS, or broken, and the other side

@@ -244,6 +244,7 @@ void connection_attach(struct connection *connection, struct loop *loop, struct 
             loop->net->config.has_administrators && net_address_is_owner(connection->fd),
         .has_tls = connection->is_peer && loop->net->config.tls_links != NULL,
         .no_place = connection->place == PLACE_SPARE ? loop->net->no_place.text : NULL,
+        .certificates = buffer_bytes(&connection->certificates),
         .take_reserved_place = places_take_reserved,
         .refusal = connection_refusal(connection),
         .settings = settings_of(&loop->net->config, connection->ops),
@@ -647,6 +648,7 @@ void connection_free(struct connection *connection)
     }
     drop_inbox(connection);
     tls_free(connection->tls);
+    buffer_deinit(&connection->certificates);
     (void)shutdown(connection->fd, SHUT_RDWR); // a forked child must not keep it open
     close(connection->fd);
     free(connection);

@@ -53,6 +53,7 @@ struct connection {
     const struct frontend_ops *ops; // NULL while greeting
     struct frontend *frontend;      // NULL while greeting
     struct tls *tls;                // NULL: plain text
+    struct buffer certificates;     // the client's, for frontend_config
     uint64_t dial;                  // of a peer that this node has dialled; else 0
     ev_io readable;
     ev_io writable;

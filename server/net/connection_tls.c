@@ -8,6 +8,7 @@
 #include "server/net/address.h"
 #include "server/net/connection.h"
 #include "server/net/net_state.h"
+#include "server/turn.h"
 
 enum {
     HANDSHAKES_MAX = PEERS_COME_IN_MAX, // with peers that come in, at once;
@@ -53,7 +54,9 @@ void connection_secure(struct connection *connection, struct loop *loop)
     connection->loop = loop;
     connection->state = CONNECTION_SECURING;
     list_append(&loop->connections, &connection->node);
-    connection->tls = tls_context_connect(loop->net->config.tls, connection->fd, false);
+    service_adopt_access(loop->service);
+    connection->tls = tls_context_accept(loop->net->config.tls, connection->fd,
+                                         service_authority_names(loop->service));
     if (connection->tls == NULL) {
         connection_kill(connection);
         return;
@@ -72,10 +75,14 @@ static void greet_secured(struct connection *connection, struct bytes fresh)
                  "over to it after its hello",
                  connection->peer_name);
         connection_kill(connection);
-    } else if (connection->ops != NULL) {
-        connection_attach(connection, connection->loop, fresh);
-    } else if (inbox_append(&connection->inbox, fresh) != 0) {
+    } else if (connection->ops == NULL) {
+        if (inbox_append(&connection->inbox, fresh) != 0) {
+            connection_kill(connection);
+        }
+    } else if (tls_steal_certificates(connection->tls, &connection->certificates) != 0) {
         connection_kill(connection);
+    } else {
+        connection_attach(connection, connection->loop, fresh);
     }
 }
 

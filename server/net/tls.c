@@ -11,10 +11,15 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "proto/base/hash.h"
 #include "proto/os/systemd_copy.h"
 #include "proto/tls/file_stamp.h"
 
-enum { CIPHER_NAMES_BYTES_MAX = 1024 };
+enum {
+    CIPHER_NAMES_BYTES_MAX = 1024,
+    CLIENT_CHAIN_BYTES_MAX = 16 * 1024,
+    AUTHORITY_NAMES_BYTES_MAX = 16 * 1024, // Java refuses handshake messages above 32 KiB
+};
 
 struct tls_stamps {
     struct file_stamp certificate;
@@ -170,6 +175,34 @@ static bool set_rules(SSL_CTX *ssl)
     return is_set;
 }
 
+// The session checks the chain, so that a change of access reaches open connections, and a refusal
+// can tell its reason. OpenSSL still checks that the client has the certificate's private key.
+static int accept_any_chain(X509_STORE_CTX *check, void *context)
+{
+    SSL *ssl = X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx());
+    return SSL_set_num_tickets(ssl, 0);
+}
+
+// A resumed session would lack the chain. TLS 1.2 promises a ticket before it sees the certificate,
+// so such tickets exist, and are ignored here.
+static SSL_TICKET_RETURN judge_ticket(SSL *ssl, SSL_SESSION *session, const uint8_t *key_name,
+                                      size_t key_name_length, SSL_TICKET_STATUS status,
+                                      void *context)
+{
+    if ((status != SSL_TICKET_SUCCESS && status != SSL_TICKET_SUCCESS_RENEW) ||
+        SSL_SESSION_get0_peer(session) != NULL) {
+        return SSL_TICKET_RETURN_IGNORE_RENEW;
+    }
+    return status == SSL_TICKET_SUCCESS ? SSL_TICKET_RETURN_USE : SSL_TICKET_RETURN_USE_RENEW;
+}
+
+static bool set_client_rules(SSL_CTX *ssl)
+{
+    SSL_CTX_set_cert_verify_callback(ssl, accept_any_chain, NULL);
+    SSL_CTX_set_max_cert_list(ssl, CLIENT_CHAIN_BYTES_MAX);
+    return SSL_CTX_set_session_ticket_cb(ssl, NULL, judge_ticket, NULL) == 1;
+}
+
 static struct tls_stamps stamps_of(const struct tls_context *context)
 {
     assert(context->certificate_file != NULL);
@@ -182,7 +215,8 @@ int tls_context_reload(struct tls_context *context, struct reason *reason)
     struct tls_stamps stamps = {0};
     SSL_CTX *fresh = tls_settings_new();
     int err = 0;
-    if (fresh == NULL || !set_rules(fresh)) {
+    if (fresh == NULL || !set_rules(fresh) ||
+        (context->certificate_file != NULL && !set_client_rules(fresh))) {
         err = reason_set(reason, ERR_MEMORY, "cannot set up TLS: %s", openssl_reason());
     } else if (context->certificate_file == NULL) {
         err = make_certificate(fresh, reason);
@@ -310,7 +344,7 @@ void tls_context_free(struct tls_context *context)
     }
 }
 
-struct tls *tls_context_connect(struct tls_context *context, int fd, bool speaks_first)
+static SSL *new_connection(struct tls_context *context, bool speaks_first)
 {
     pthread_mutex_lock(&context->lock);
     SSL *ssl = SSL_new(context->current);
@@ -320,5 +354,47 @@ struct tls *tls_context_connect(struct tls_context *context, int fd, bool speaks
     } else if (ssl != NULL) {
         SSL_set_accept_state(ssl);
     }
+    return ssl;
+}
+
+// OpenSSL would parse the names anew to copy them from a cache, so there is no cache.
+static bool name_authorities(SSL *ssl, struct bytes authorities)
+{
+    STACK_OF(X509_NAME) *names = sk_X509_NAME_new_null();
+    SSL_set_client_CA_list(ssl, names); // which owns them now
+    const uint8_t *end = authorities.data + authorities.length;
+    for (const uint8_t *at = authorities.data; at < end;) {
+        X509_NAME *name = d2i_X509_NAME(NULL, &at, end - at);
+        if (name == NULL || sk_X509_NAME_push(names, name) <= 0) {
+            X509_NAME_free(name);
+            return false;
+        }
+    }
+    return true;
+}
+
+// A resumed session is not asked for a certificate, so a ticket is valid only for the same names.
+// If there are too many names to send, a client may show any certificate.
+static bool ask_for_certificate(SSL *ssl, struct bytes authorities)
+{
+    struct hash128 id = hash128(authorities);
+    SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
+    return SSL_set_session_id_context(ssl, id.bytes, sizeof id.bytes) == 1 &&
+           (authorities.length > AUTHORITY_NAMES_BYTES_MAX || name_authorities(ssl, authorities));
+}
+
+struct tls *tls_context_accept(struct tls_context *context, int fd, struct bytes authorities)
+{
+    assert(context->certificate_file != NULL);
+    SSL *ssl = new_connection(context, false);
+    if (ssl != NULL && authorities.length > 0 && !ask_for_certificate(ssl, authorities)) {
+        SSL_free(ssl);
+        ssl = NULL;
+    }
     return tls_new(ssl, fd);
+}
+
+struct tls *tls_context_connect(struct tls_context *context, int fd, bool speaks_first)
+{
+    return tls_new(new_connection(context, speaks_first), fd);
 }

@@ -34,5 +34,10 @@ bool tls_context_is_systemd_copy(const struct tls_context *context);
 bool tls_context_is_untimely(struct tls_context *context, struct reason *why_out);
 void tls_context_free(struct tls_context *context); // NULL is fine
 
-// `speaks_first`: this side is the client. NULL: no memory.
+// For a client's connection. `authorities` has names in DER, back to back. If there are any, the
+// client is asked for a certificate, which it need not show and which is not checked here. NULL: no
+// memory.
+struct tls *tls_context_accept(struct tls_context *context, int fd, struct bytes authorities);
+
+// For a link. `speaks_first`: this side is the client. NULL: no memory.
 struct tls *tls_context_connect(struct tls_context *context, int fd, bool speaks_first);

@@ -687,8 +687,13 @@ unit_tests += {
   },
   'server/net': {
     'dependencies': [net, model, libssl, libcrypto, threads],
-    'names': ['address', 'dialer', 'inbox', 'listener', 'net', 'net_end', 'resolver', 'standby', 'tls', 'vanished'],
-    'sources': files('server/net/echo_clock.c', 'server/net/echo_frontend.c', 'server/net/echo_server.c'),
+    'names': ['address', 'dialer', 'inbox', 'listener', 'net', 'net_end', 'resolver', 'standby', 'tls', 'tls_certificates', 'vanished'],
+    'sources': files(
+      'proto/login/sample_certificate.c',
+      'server/net/echo_clock.c',
+      'server/net/echo_frontend.c',
+      'server/net/echo_server.c',
+    ),
     'suites': ['threads'],
   },
 }

@@ -1,6 +1,7 @@
 // A front end and a service for the tests of server/net. The protocol is frames: a length (4 bytes,
 // big-endian, of what follows) and a payload, which is echoed. Some payloads are commands:
 //   "loop"      answers with the number of its loop, one byte
+//   "chain"     answers with the certificates of its frontend_config
 //   "later"     answers "later" after a wake from the service's environment
 //   "subscribe" answers nothing; is not idle until the service shuts down, then sends "end"
 //   "soon"      sets a deadline in 20 ms, at which "soon" is sent
@@ -21,6 +22,7 @@
 
 #include <stdatomic.h>
 
+#include "proto/base/bytes.h"
 #include "server/net/net.h"
 
 enum { ECHO_OUT_MAX = 1 << 20 };
@@ -37,6 +39,9 @@ int echo_service_connections(struct service *service);
 void echo_service_fail(struct service *service);          // is fatal from the next turn on
 void echo_service_hold(struct service *service);          // is never idle again
 void echo_service_stall(struct service *service, int fd); // claims wait for the end of this pipe
+
+// Sets the names of service_authority_names, which must outlive the service. NULL: none.
+void echo_service_trust(struct service *service, const struct bytes *authorities);
 
 // Lets the service, which must be the first loop's, dial an address; one at a time.
 void echo_service_dial(struct service *service, uint64_t dial, const char *address);

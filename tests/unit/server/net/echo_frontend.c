@@ -31,12 +31,15 @@ struct service {
     char address[300];
     bool is_dialling;
     struct echo_dials dials;
+    _Atomic(const struct bytes *) trusted;
+    struct bytes authorities; // as they were adopted
 };
 
 struct echo {
     struct frontend frontend;
     struct service *service;
     void *owner;
+    struct bytes certificates;
     struct list_node session;
     struct list_node ready;
     struct list_node later;
@@ -78,6 +81,7 @@ static int echo_open(const struct frontend_config *config, struct frontend **fro
     echo->frontend.ops = &FRONTEND_ECHO;
     echo->service = config->service;
     echo->owner = config->owner;
+    echo->certificates = config->certificates;
     echo->has_no_place = config->no_place != NULL;
     echo->due = INSTANT_NEVER;
     list_init(&echo->session);
@@ -115,6 +119,8 @@ static int take(struct echo *echo, struct bytes payload, struct instant now)
     }
     if (is_command(payload, "loop")) {
         answer(echo, bytes_of(&loop, 1));
+    } else if (is_command(payload, "chain")) {
+        answer(echo, echo->certificates);
     } else if (is_command(payload, "later")) {
         list_append(&echo->service->later, &echo->later);
     } else if (is_command(payload, "done")) {
@@ -330,6 +336,22 @@ void echo_service_fail(struct service *service)
 void echo_service_hold(struct service *service)
 {
     atomic_store(&service->is_held, true);
+}
+
+void echo_service_trust(struct service *service, const struct bytes *authorities)
+{
+    atomic_store(&service->trusted, authorities);
+}
+
+void service_adopt_access(struct service *service)
+{
+    const struct bytes *trusted = atomic_load(&service->trusted);
+    service->authorities = trusted != NULL ? *trusted : bytes_of(NULL, 0);
+}
+
+struct bytes service_authority_names(const struct service *service)
+{
+    return service->authorities;
 }
 
 void echo_service_dial(struct service *service, uint64_t dial, const char *address)
