@@ -1,6 +1,7 @@
 // A chain is checked against each anchor by itself. OpenSSL tries only one of several anchors with
 // the same name, and an authority often keeps its name when it gets a new key. OpenSSL checks
-// signatures from the anchor downwards, so a stranger's chain costs at most one check per anchor.
+// signatures from the anchor downwards, and stops at the first wrong one, so a stranger's key is
+// never used.
 //
 // Each function clears OpenSSL's queue of errors, which the TLS connections of this thread read
 // too.

@@ -44,7 +44,7 @@ struct number {
     size_t length;
 };
 
-struct key {
+struct signing_key {
     enum jwt_algorithm algorithm;
     struct buffer id;
     struct buffer json;
@@ -52,7 +52,7 @@ struct key {
 };
 
 struct key_set {
-    struct key keys[KEY_SET_KEYS_MAX];
+    struct signing_key keys[KEY_SET_KEYS_MAX];
     size_t keys_count;
     struct buffer json;
 };
@@ -204,7 +204,7 @@ static int import_ed25519(const struct number *point, EVP_PKEY **key_out)
     return *key_out != NULL ? 0 : ERR_MEMORY;
 }
 
-static int import_numbers(struct key *key, const struct number numbers[2])
+static int import_numbers(struct signing_key *key, const struct number numbers[2])
 {
     if (key->algorithm == JWT_EDDSA) {
         return import_ed25519(&numbers[0], &key->public_key);
@@ -221,7 +221,7 @@ static bool write_member(struct buffer *out, const char *name, struct bytes text
                                 json_append(out, ":") == 0 && json_append_string(out, text) == 0);
 }
 
-static int write_key(struct key *key, const struct number numbers[2])
+static int write_key(struct signing_key *key, const struct number numbers[2])
 {
     const struct algorithm *algorithm = &ALGORITHMS[key->algorithm];
     struct buffer *out = &key->json;
@@ -239,7 +239,7 @@ static int write_key(struct key *key, const struct number numbers[2])
 }
 
 // 0, KEY_UNUSABLE or ERR_MEMORY. The caller deinitialises the key in each case.
-static int read_key(const json_t *jwk, struct key *key)
+static int read_key(const json_t *jwk, struct signing_key *key)
 {
     const json_t *id = json_object_get(jwk, "kid");
     if (!is_for_signatures(jwk) || !find_algorithm(jwk, &key->algorithm) ||
@@ -263,7 +263,7 @@ static int read_key(const json_t *jwk, struct key *key)
     return err != 0 ? err : write_key(key, numbers);
 }
 
-static void key_deinit(struct key *key)
+static void signing_key_deinit(struct signing_key *key)
 {
     EVP_PKEY_free(key->public_key);
     buffer_deinit(&key->json);
@@ -272,8 +272,8 @@ static void key_deinit(struct key *key)
 
 static int compare_keys(const void *a, const void *b)
 {
-    return bytes_compare(buffer_bytes(&((const struct key *)a)->json),
-                         buffer_bytes(&((const struct key *)b)->json));
+    return bytes_compare(buffer_bytes(&((const struct signing_key *)a)->json),
+                         buffer_bytes(&((const struct signing_key *)b)->json));
 }
 
 static int add_key(struct key_set *set, const json_t *jwk, struct reason *reason)
@@ -282,7 +282,7 @@ static int add_key(struct key_set *set, const json_t *jwk, struct reason *reason
         return reason_set(reason, ERR_INVALID,
                           "the key set has a private key: give weir only public keys");
     }
-    __attribute__((cleanup(key_deinit))) struct key key = {0};
+    __attribute__((cleanup(signing_key_deinit))) struct signing_key key = {0};
     int result = read_key(jwk, &key);
     if (result != 0) {
         return result == KEY_UNUSABLE ? 0 : result;
@@ -297,7 +297,7 @@ static int add_key(struct key_set *set, const json_t *jwk, struct reason *reason
                           KEY_SET_KEYS_MAX);
     }
     set->keys[set->keys_count++] = key;
-    key = (struct key){0};
+    key = (struct signing_key){0};
     return 0;
 }
 
@@ -370,7 +370,7 @@ void key_set_free(struct key_set *set)
         return;
     }
     for (size_t i = 0; i < set->keys_count; i++) {
-        key_deinit(&set->keys[i]);
+        signing_key_deinit(&set->keys[i]);
     }
     buffer_deinit(&set->json);
     free(set);
@@ -381,7 +381,8 @@ struct bytes key_set_json(const struct key_set *set)
     return buffer_bytes(&set->json);
 }
 
-static int verify_encoded(const struct key *key, struct bytes message, struct bytes signature)
+static int verify_encoded(const struct signing_key *key, struct bytes message,
+                          struct bytes signature)
 {
     const char *digest = key->algorithm == JWT_EDDSA ? NULL : "SHA256";
     EVP_MD_CTX *state = EVP_MD_CTX_new();
@@ -402,7 +403,7 @@ static int verify_encoded(const struct key *key, struct bytes message, struct by
 }
 
 // A JWT has the two numbers back to back, and OpenSSL wants them in DER.
-static int verify_p256(const struct key *key, struct bytes message, struct bytes signature)
+static int verify_p256(const struct signing_key *key, struct bytes message, struct bytes signature)
 {
     ECDSA_SIG *pair = ECDSA_SIG_new();
     BIGNUM *r = BN_bin2bn(signature.data, COORDINATE_LENGTH, NULL);
@@ -422,7 +423,7 @@ static int verify_p256(const struct key *key, struct bytes message, struct bytes
     return result;
 }
 
-static int key_verify(const struct key *key, struct bytes message, struct bytes signature)
+static int key_verify(const struct signing_key *key, struct bytes message, struct bytes signature)
 {
     bool is_p256 = key->algorithm == JWT_ES256;
     int length = is_p256 ? 2 * COORDINATE_LENGTH : EVP_PKEY_get_size(key->public_key);
@@ -456,7 +457,7 @@ int key_set_verify(const struct key_set *set, struct bytes key_id, enum jwt_algo
     }
     int result = KEY_SET_UNKNOWN_KEY;
     for (size_t i = 0; i < set->keys_count && result > 0; i++) {
-        const struct key *key = &set->keys[i];
+        const struct signing_key *key = &set->keys[i];
         if (key_id.length > 0 && !bytes_equal(key_id, buffer_bytes(&key->id))) {
             continue;
         }

@@ -21,15 +21,18 @@ static char *put_part(char *to, const char *json)
     for (size_t i = 0; i < length; i++) {
         plain[i] = json[i] == '\'' ? '"' : (uint8_t)json[i];
     }
-    return stpcpy((char *)base64_put(BASE64_URL, bytes_of(plain, length), (uint8_t *)to), ".");
+    to = (char *)base64_put(BASE64_URL, bytes_of(plain, length), (uint8_t *)to);
+    *to = '.';
+    return to + 1;
 }
 
 // The text is valid until the next call.
 static char *text_of(const char *header, const char *claims, const char *signature)
 {
     static char text[TEXT_ROOM];
-    stpcpy(put_part(put_part(text, header ? header : HEADER), claims ? claims : CLAIMS_WITH("")),
-           signature);
+    char *end = put_part(text, header ? header : HEADER);
+    end = put_part(end, claims ? claims : CLAIMS_WITH(""));
+    snprintf(end, (size_t)(text + sizeof text - end), "%s", signature);
     return text;
 }
 
