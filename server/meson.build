@@ -443,6 +443,7 @@ frontend_sources = files(
   'frontend/mqtt/packet_encode.c',
   'frontend/mqtt/publishing.c',
   'frontend/mqtt/reader.c',
+  'frontend/mqtt/reader_quota.c',
   'frontend/mqtt/receipts.c',
   'frontend/mqtt/record_writing.c',
   'frontend/mqtt/records.c',

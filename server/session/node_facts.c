@@ -37,6 +37,11 @@ bool service_is_full(const struct service *service)
     return store_refusal(service->node->store, NULL) == ERR_FULL;
 }
 
+uint64_t service_free_bytes(const struct service *service)
+{
+    return store_free_bytes(service->node->store) / service->node->services_max;
+}
+
 bool service_is_read_only(const struct service *service)
 {
     return store_refusal(service->node->store, NULL) == ERR_DENIED;

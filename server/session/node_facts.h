@@ -15,6 +15,7 @@ uint64_t service_data_bytes_max(const struct service *service);
 size_t service_reader_bytes_max(const struct service *service); // this loop's share
 bool service_is_full(const struct service *service);            // its disk takes no produces
 bool service_is_read_only(const struct service *service);
+uint64_t service_free_bytes(const struct service *service); // this loop's share of the disk's
 
 // Whether the node may produce, and no longer waits for the members to answer after its start.
 bool service_has_heard_members(const struct service *service);

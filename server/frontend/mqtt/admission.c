@@ -9,6 +9,7 @@
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/login.h"
 #include "server/frontend/mqtt/publishing.h"
+#include "server/frontend/mqtt/reader_quota.h"
 #include "server/frontend/mqtt/record_writing.h"
 #include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/subscribing.h"
@@ -214,6 +215,9 @@ bool admission_expects_ending(const struct device *device)
 void admission_register(struct device *device)
 {
     const struct session_record *earlier = find_predecessor(device);
+    if (!reader_quota_admits(device)) {
+        device_close(device, CODE_QUOTA_EXCEEDED, TEXT_READER_QUOTA);
+    }
     if (device->state == DEVICE_CLOSING) {
         return;
     }

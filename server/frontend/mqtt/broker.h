@@ -63,6 +63,10 @@ struct broker {
     size_t filters_bytes;
     size_t budget_bytes[BUDGET_KINDS_COUNT];
     struct token_log filters_log;
+    struct {
+        double used_bytes; // as of that time
+        struct instant at;
+    } reader_quota;
     struct buffer packets;          // scratch
     struct buffer subscription_ids; // scratch
 };

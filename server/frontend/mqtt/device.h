@@ -85,6 +85,13 @@ struct records {
     size_t written_bytes;
 };
 
+// The size that a session has already had (reader_quota.h).
+struct quota_use {
+    bool is_limited;
+    size_t record_bytes;
+    size_t filters_bytes;
+};
+
 struct device {
     struct broker *broker;
     struct session *session;
@@ -137,6 +144,7 @@ struct device {
     struct publishing publishing;
     struct delivery delivery;
     struct records records;
+    struct quota_use quota_use;
 };
 
 static inline struct service *device_service(const struct device *device)

@@ -58,6 +58,11 @@ static inline struct bytes mqtt_filter_text(const struct mqtt_filter *filter)
     return bytes_of(filter->text, filter->length);
 }
 
+static inline size_t filter_set_text_bytes(const struct filter_set *set)
+{
+    return set->bytes - set->table.count * sizeof(struct mqtt_filter);
+}
+
 void filter_set_init(struct filter_set *set, size_t *total_bytes, uint64_t seed);
 void filter_set_deinit(struct filter_set *set);
 

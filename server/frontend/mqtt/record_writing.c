@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "server/frontend/mqtt/reader_quota.h"
 #include "server/session/node_facts.h"
 
 #define DAY_MS ((int64_t)24 * 3600 * 1000)
@@ -100,6 +101,9 @@ int record_append(struct device *device, struct buffer *out)
         return ERR_MEMORY;
     }
     record.receipts = buffer_bytes(&receipts);
+    if (!reader_quota_allows_growth(device)) { // its open deliveries then get new packet ids
+        record.deliveries = record.receipts = bytes_of(NULL, 0);
+    }
     return session_record_append(out, &record, &records->key, service_actor(service), now_ms);
 }
 
@@ -109,5 +113,6 @@ void record_note_written(struct device *device, size_t length, struct instant no
     records->need = RECORD_UNCHANGED;
     records->written_at = now;
     records->written_bytes = length;
+    reader_quota_charge(device, length);
     records->due = instant_add(now, duration_ms(RENEWAL_MS));
 }

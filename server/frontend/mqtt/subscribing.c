@@ -4,6 +4,7 @@
 
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/publishing.h"
+#include "server/frontend/mqtt/reader_quota.h"
 #include "server/frontend/mqtt/topic_filter.h"
 #include "server/session/access/access.h"
 #include "server/session/node_facts.h"
@@ -87,6 +88,9 @@ static int add_filter(struct filter_change *change, struct bytes text,
         return mqtt_refuse(&change->refusal, CODE_QUOTA_EXCEEDED,
                            "this node has no memory for more filters: use wider filters, or raise "
                            "max_memory_mb");
+    }
+    if (!reader_quota_allows_filter(device, text.length)) {
+        return mqtt_refuse(&change->refusal, CODE_QUOTA_EXCEEDED, TEXT_READER_QUOTA);
     }
     if (!change->changes_tail && reach_end(change)) {
         return ERR_MEMORY;

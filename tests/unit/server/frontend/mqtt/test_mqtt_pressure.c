@@ -1,5 +1,6 @@
 // Clients of a node that is congested, full or short of memory, and clients that cause that.
 
+#include "proto/model/access/token.h"
 #include "server/frontend/frontend.h"
 #include "server/session/service_state.h"
 #include "server/turn.h"
@@ -12,7 +13,7 @@
 #define NODE (&cluster.nodes[0])
 
 enum { CONNECT = 1, CONNACK, PUBLISH, PUBACK, SUBSCRIBE = 8, SUBACK, DISCONNECT = 14, TYPES = 16 };
-enum { QOS_1 = 0x02, RETAIN = 0x01, BUSY = 0x89, ROUND_MS = 20 };
+enum { QOS_1 = 0x02, RETAIN = 0x01, BUSY = 0x89, QUOTA_EXCEEDED = 0x97, ROUND_MS = 20 };
 
 // A client of MQTT 5.
 struct client {
@@ -22,7 +23,7 @@ struct client {
     bool acknowledges;
     uint16_t open_id; // of the last message that it has not acknowledged
     unsigned counts[TYPES];
-    uint8_t codes[TYPES]; // of the last CONNACK, PUBACK and DISCONNECT
+    uint8_t codes[TYPES]; // of the last CONNACK, PUBACK, SUBACK and DISCONNECT
     bool has_session;
     uint8_t *values; // counts the messages by the number in their topic; may be NULL
 };
@@ -78,7 +79,7 @@ static void acknowledge(struct client *client)
     queue_packet(client, PUBACK, 0, bytes_of(id, sizeof id));
 }
 
-static void take_packet(struct client *client, uint8_t first, const uint8_t *body)
+static void take_packet(struct client *client, uint8_t first, const uint8_t *body, size_t length)
 {
     const unsigned type = first >> 4;
     client->counts[type]++;
@@ -87,6 +88,8 @@ static void take_packet(struct client *client, uint8_t first, const uint8_t *bod
         client->codes[type] = body[1];
     } else if (type == PUBACK || type == DISCONNECT) {
         client->codes[type] = body[type == PUBACK ? 2 : 0];
+    } else if (type == SUBACK) {
+        client->codes[type] = body[length - 1];
     } else if (type == PUBLISH && (first & QOS_1)) {
         client->open_id = load_be16(body + 2 + load_be16(body));
         if (client->acknowledges) {
@@ -110,7 +113,7 @@ static void take_packets(struct client *client)
             length |= (size_t)(unread->data[body] & 127) << shift;
             shift += 7;
         } while (unread->data[body++] & 128);
-        take_packet(client, unread->data[at], unread->data + body);
+        take_packet(client, unread->data[at], unread->data + body, length);
         at = body + length;
     }
     buffer_deinit(&client->unread);
@@ -166,7 +169,9 @@ static void run(struct client *clients, size_t count, unsigned ms)
 struct login {
     const char *id;
     bool is_persistent;
+    bool is_clean;
     size_t will_length; // the topic is "will"; 0: none
+    const char *password;
 };
 
 // The client has a Receive Maximum of 256.
@@ -177,12 +182,17 @@ static void begin(struct client *client, struct login login)
     struct buffer body = {0};
     *client = (struct client){0};
     append(&body, BYTES("\0\4MQTT\5"));
-    append(&body, login.will_length > 0 ? BYTES("\x0c\0\0") : BYTES("\0\0\0"));
+    const uint8_t flags = (login.will_length > 0 ? 0x0c : 0) | (login.password ? 0x40 : 0) |
+                          (login.is_clean ? 0x02 : 0);
+    append(&body, bytes_of((uint8_t[]){flags, 0, 0}, 3));
     append(&body, login.is_persistent ? BYTES("\x08\x21\1\0\x11\0\1\0\0") : BYTES("\3\x21\1\0"));
     append_text(&body, bytes_of_text(login.id ? login.id : ""));
     if (login.will_length > 0) {
         append(&body, BYTES("\0\0\4will"));
         append_text(&body, bytes_of(filler, login.will_length));
+    }
+    if (login.password) {
+        append_text(&body, bytes_of_text(login.password));
     }
     queue_packet(client, CONNECT, 0, buffer_bytes(&body));
     buffer_deinit(&body);
@@ -464,6 +474,74 @@ START_TEST(a_record_that_is_put_off_does_not_block_the_input)
 }
 END_TEST
 
+// Makes a token that only reads, and another that also produces.
+static void give_tokens(char passwords_out[2][TOKEN_TEXT_LENGTH + 1])
+{
+    const struct rights_list all = {.entries = {rights_entry(BYTES("**"))}, .count = 1};
+    struct given_token tokens[] = {{.rights.read = all}, {.rights = {.read = all, .produce = all}}};
+    for (uint8_t i = 0; i < 2; i++) {
+        const uint8_t token[TOKEN_LENGTH] = {i};
+        token_format(token, passwords_out[i]);
+        ck_assert_int_eq(sha256(bytes_of(token, sizeof token), tokens[i].hash), 0);
+    }
+    give_access(NODE->node, false, false, tokens, 2);
+}
+
+// Subscribes to ten long filters, and leaves. Returns the last code.
+static uint8_t visit_as(struct login login)
+{
+    struct client client;
+    uint8_t code = try_connect(&client, login);
+    for (unsigned i = 0; code == 0 && i < 10; i++) {
+        char filter[1001];
+        snprintf(filter, sizeof filter, "%01000u", i);
+        queue_subscribe(&client, filter);
+    }
+    run(&client, 1, 100);
+    drop(&client);
+    run(NULL, 0, 100);
+    return code != 0 ? code : client.codes[SUBACK];
+}
+
+START_TEST(a_token_that_only_reads_cannot_fill_the_disk_with_sessions)
+{
+    char passwords[2][TOKEN_TEXT_LENGTH + 1];
+    char id[16] = "0";
+    struct login login = {.id = id, .is_persistent = true, .password = passwords[0]};
+    keeper_cluster_open(1);
+    give_tokens(passwords);
+    disk_medium_set_free(NODE->log_medium, 32 * MIB); // each of two loops has a quota of 1 MiB
+    login.is_clean = true;
+    for (unsigned i = 0; i < 200; i++) {
+        ck_assert_uint_eq(visit_as(login), 1);
+    }
+    unsigned count = 0;
+    while (visit_as(login) == 1) {
+        ck_assert_uint_lt(++count, 110);
+        snprintf(id, sizeof id, "%u", count);
+    }
+    ck_assert_uint_gt(count, 80);
+    login.id = "new";
+    ck_assert_uint_eq(visit_as(login), QUOTA_EXCEEDED);
+
+    struct client client;
+    connect_as(&client, (struct login){.id = "0", .is_persistent = true, .password = passwords[0]});
+    ck_assert(client.has_session);
+    memset(filler, 'x', 1000);
+    queue_subscribe(&client, (const char *)filler);
+    run(&client, 1, 100);
+    ck_assert_uint_eq(client.codes[SUBACK], QUOTA_EXCEEDED);
+    drop(&client);
+    ck_assert_uint_eq(visit_as((struct login){"1", true, true, .password = passwords[0]}), 1);
+    ck_assert_uint_eq(visit_as((struct login){"brief", .password = passwords[0]}), 1);
+    ck_assert_uint_eq(visit_as((struct login){"producer", true, .password = passwords[1]}), 1);
+    skip_ms(DAY_MS);
+    give_tokens(passwords);
+    ck_assert_uint_eq(visit_as(login), 1);
+    keeper_cluster_close();
+}
+END_TEST
+
 // --- Refusals ----------------------------------------------------------------------------------
 
 START_TEST(a_node_that_does_not_know_the_tokens_refuses_nothing_for_good)
@@ -521,6 +599,7 @@ int main(void)
     suite_add(suite, a_disconnect_on_a_full_disk_can_end_the_session);
     suite_add(suite, a_client_returns_at_once_after_a_disconnect_on_a_full_disk);
     suite_add(suite, a_record_that_is_put_off_does_not_block_the_input);
+    suite_add(suite, a_token_that_only_reads_cannot_fill_the_disk_with_sessions);
     suite_add(suite, a_node_that_does_not_know_the_tokens_refuses_nothing_for_good);
     suite_add(suite, refused_filters_are_logged_at_a_bounded_rate);
     return check_main(suite);
