@@ -282,7 +282,7 @@ static void set_limit(void *input, const char *text, struct option_parser *parse
 }
 
 static const struct option_row rows[] = {
-    {"all", 0, NULL, NULL, "Show expired tokens, rules and blocks too, as JSON always does",
+    {"all", 0, NULL, NULL, "Show expired rows too, as JSON always does",
      AS_FLAG(struct access_options, shows_expired), .actions = FOR(WEIR_ACCESS_LIST),
      .is_usual = true},
     {"produce", 0, "NAMES", &rights_group,
