@@ -320,8 +320,9 @@ LIBRARIES = {
         + ("client-cli/run/signature.c", "client-cli/bucket/s3_request.c", "proto/base/ed25519.c")
         + ("server/embed/exit_handlers.c", "proto/tls/authorities.c")
         + ("proto/login/authority.c", "proto/login/key_set.c")
+        + ("client/blocking/certificate.c",)
         + ("client-cli/connect/broker/amqp.c",),  # sets up the context that rabbitmq-c creates
-        12,
+        13,
     ),
     "microhttpd.h": (("client-cli/serve/gateway.c",), 1),
     "curl/": (("client-cli/common/http.c",), 1),
