@@ -1,7 +1,3 @@
-# Only the headers: common/http.c loads the library when it is needed.
-curl = dependency('libcurl', version: '>=7.66')
-curl_headers = curl.partial_dependency(compile_args: true, includes: true)
-
 # It is a program like others: it sees what libweir exports, which it brings along, and what proto has of text.
 # Everything but main.c is in a library, so that the tests link the real code.
 cli_library = static_library(
@@ -105,7 +101,6 @@ cli_library = static_library(
     'common/gone_notices.c',
     'common/http.c',
     'common/last_error.c',
-    'common/library.c',
     'common/line_source.c',
     'common/losses.c',
     'common/matches.c',
@@ -231,7 +226,7 @@ cli_library = static_library(
     'subscriptions/subscriptions_print.c',
     'subscriptions/unpark.c',
   ),
-  dependencies: [curl_headers, dependency('dl'), libcrypto, libweir_static, os, text, threads, tls, dependency('zlib')],
+  dependencies: [curl_headers, libcrypto, libweir_static, os, text, threads, tls, dependency('zlib')],
 )
 subdir('connect')
 subdir('serve')

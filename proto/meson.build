@@ -142,10 +142,14 @@ endif
 
 os_library = static_library(
   'weir-os',
-  files('os/file_owner.c', 'os/service_manager.c', 'os/systemd_copy.c'),
-  dependencies: [base],
+  files('os/file_owner.c', 'os/library.c', 'os/service_manager.c', 'os/systemd_copy.c'),
+  dependencies: [base, dependency('dl')],
 )
 os = declare_dependency(link_with: os_library, dependencies: [base])
+
+# Only the headers: the programs load the library when they need it.
+curl = dependency('libcurl', version: '>=7.66')
+curl_headers = curl.partial_dependency(compile_args: true, includes: true)
 
 fyaml = dependency('libfyaml')
 yaml_library = static_library('weir-yaml', files('yaml/yaml_size.c'), dependencies: [base, fyaml])
@@ -186,6 +190,7 @@ text = declare_dependency(link_with: text_library, dependencies: [model])
 
 login_sources = files(
   'login/authority.c',
+  'login/discovery.c',
   'login/jwt.c',
   'login/key_set.c',
   'login/strict_json.c',

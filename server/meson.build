@@ -76,6 +76,7 @@ node_sources = files(
   'cluster/access_requests.c',
   'cluster/access_rows.c',
   'cluster/access_seed.c',
+  'cluster/authority_watch.c',
   'cluster/cause_watch.c',
   'cluster/cluster.c',
   'cluster/cluster_backlogs.c',
@@ -107,6 +108,8 @@ node_sources = files(
   'cluster/format_gate.c',
   'cluster/former_seals.c',
   'cluster/inquiries.c',
+  'cluster/issuer_keys.c',
+  'cluster/issuer_probes.c',
   'cluster/login_checks.c',
   'cluster/login_requests.c',
   'cluster/lost_changes.c',
@@ -533,6 +536,8 @@ run_library = static_library(
   files(
     'admin_token.c',
     'certificate_watch.c',
+    'https_fetcher.c',
+    'key_download.c',
     'lifecycle.c',
     'node_storage.c',
     'process.c',
@@ -545,7 +550,7 @@ run_library = static_library(
     'supervisor.c',
     'temporary_directory.c',
   ),
-  dependencies: [model, text, base, os],
+  dependencies: [curl_headers, login, model, text, base, os, tls],
 )
 
 server = executable(

@@ -27,6 +27,7 @@
 #include "server/frontend/mqtt/settings.h"
 #include "server/frontend/piece_table.h"
 #include "server/frontend/resp/settings.h"
+#include "server/https_fetcher.h"
 #include "server/lifecycle.h"
 #include "server/log/logger.h"
 #include "server/net/net.h"
@@ -70,6 +71,7 @@ struct server {
     struct tls_context *tls; // NULL: no certificate
     struct tls_context *tls_links;
     struct net *net;
+    struct key_fetcher *fetcher;
     struct http_settings http;
     struct resp_settings resp;
     struct resp_shared resp_shared;
@@ -393,12 +395,16 @@ static int open_cluster(struct server *server, struct reason *reason)
     if (admin_token_hash != NULL && admin_token_read(config, hash, reason) != 0) {
         return ERR_INVALID;
     }
+    server->fetcher = https_fetcher_new();
+    if (server->fetcher == NULL) {
+        return reason_set(reason, ERR_MEMORY, "out of memory");
+    }
     if (config->read_only) {
         (void)store_refusal(server->storage.store, &why);
         cluster_set_why_not(server->node, why.text);
         struct uuid former = node_storage_former(&server->storage);
         int err = access_read_stored(server->services[0], access_on, !uuid_is_zero(&former),
-                                     admin_token_hash);
+                                     admin_token_hash, server->fetcher);
         return err ? reason_set(reason, err, "cannot read from the log who may do what: %s",
                                 err_text(err))
                    : 0;
@@ -430,6 +436,7 @@ static int open_cluster(struct server *server, struct reason *reason)
         .plain_address = find_open_address(server, true),
         .socket = server->own_socket,
         .save_context = &server->storage,
+        .fetcher = server->fetcher,
     };
     return cluster_new(server->services[0], &cluster, reason);
 }
@@ -646,6 +653,7 @@ int server_close(struct server *server, struct reason *reason)
             service_free(server->services[i]);
         }
     }
+    https_fetcher_free(server->fetcher);
     certificate_watch_close(server->supervisor.certificate_watch);
     node_free(server->node);
     store_threads_stop(server->threads);

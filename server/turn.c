@@ -376,6 +376,9 @@ static void run_turn(struct service *service, struct instant now)
         numbered_flush(service);
         cluster_nudge(service->node);
     }
+    if (service->access_reader) {
+        access_reader_turn(service->access_reader);
+    }
     mailbox_flush(service);
     service->has_new_requests = false;
     if (IS_CHECKED) {

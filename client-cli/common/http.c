@@ -14,7 +14,7 @@
 #include <strings.h>
 
 #include "client-cli/common/clock.h"
-#include "client-cli/common/library.h"
+#include "proto/os/library.h"
 #include "proto/tls/authorities.h"
 
 #define LIBRARY "libcurl.so.4"

@@ -14,9 +14,9 @@
 #include <unistd.h>
 
 #include "client-cli/common/clock.h"
-#include "client-cli/common/library.h"
 #include "client-cli/serve/listener.h"
 #include "client-cli/serve/relay.h"
+#include "proto/os/library.h"
 
 // clang-format off
 #define FUNCTIONS(X) \

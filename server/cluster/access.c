@@ -35,6 +35,7 @@ static void renew(struct cluster_access *access)
     uint64_t now_ms = service->env.wall_ms(service->env.context);
     uint64_t until_ms = now_ms + LOOK_MS_MAX;
     bool needs_token = access->is_on || cluster_access_is_forced(access);
+    issuer_keys_follow(access);
     access->is_stale = node_set_access(service->node, &access->fold, needs_token, access->is_closed,
                                        now_ms, &until_ms) != 0;
     if (!access->is_heard_saved) {
@@ -209,10 +210,22 @@ void cluster_access_joined(struct cluster_access *access)
 void cluster_access_turn(struct cluster *cluster)
 {
     end_start(&cluster->access);
+    issuer_keys_collect(&cluster->access);
     if (cluster->access.is_stale || cluster->access.is_closed) {
         look(&cluster->access);
     }
+    issuer_keys_turn(&cluster->access);
+    authority_watch_follow(&cluster->access.authorities, &cluster->access.fold);
     cluster_access_answer_due(cluster);
+}
+
+void access_reader_turn(struct cluster_access *access)
+{
+    issuer_keys_collect(access);
+    if (access->is_stale) {
+        renew(access);
+    }
+    issuer_keys_turn(access);
 }
 
 // --- Alarms ------------------------------------------------------------------------------------
@@ -222,6 +235,9 @@ void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set
     const struct cluster_access *access = &cluster->access;
     bool needs_token = access->is_on || cluster_access_is_forced(access);
     const char *address = needs_token ? cluster->config.plain_address : cluster->config.address;
+    const struct node_env *env = &cluster->service->env;
+    issuer_keys_raise_alarms(access, set);
+    authority_watch_raise_alarms(&access->authorities, env->wall_ms(env->context), set);
     if (access->is_closed && is_retired(access)) {
         alarm_raise(set, ALARM_ACCESS_CLOSED, 0,
                     "this node is retired, and accepts no tokens, because it would not learn that "
@@ -259,7 +275,7 @@ void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set
 // --- Life --------------------------------------------------------------------------------------
 
 void cluster_access_init(struct cluster_access *access, struct service *service,
-                         struct cluster *cluster, struct uuid heard)
+                         struct cluster *cluster, struct uuid heard, struct key_fetcher *fetcher)
 {
     *access = (struct cluster_access){
         .service = service,
@@ -272,22 +288,32 @@ void cluster_access_init(struct cluster_access *access, struct service *service,
     };
     list_init(&access->changes);
     list_init(&access->waiting);
+    list_init(&access->probes);
+    issuer_keys_init(access, fetcher);
+}
+
+void cluster_access_shut_down(struct cluster *cluster)
+{
+    cluster_access_answer_due(cluster);
+    issuer_keys_shut_down(&cluster->access);
 }
 
 void cluster_access_deinit(struct cluster_access *access)
 {
     timer_clear(&access->service->timers, &access->timer);
+    issuer_keys_deinit(access);
+    authority_watch_deinit(&access->authorities);
     access_fold_deinit(&access->fold);
 }
 
 int access_read_stored(struct service *service, struct uuid heard, bool is_restored,
-                       const uint8_t *admin_token_hash)
+                       const uint8_t *admin_token_hash, struct key_fetcher *fetcher)
 {
     struct cluster_access *access = malloc(sizeof *access);
     if (!access) {
         return ERR_MEMORY;
     }
-    cluster_access_init(access, service, NULL, heard);
+    cluster_access_init(access, service, NULL, heard, fetcher);
     access->is_restored = is_restored;
     service->access_reader = access;
     if (admin_token_hash && cluster_access_seed(access, admin_token_hash) != 0) {
@@ -296,6 +322,7 @@ int access_read_stored(struct service *service, struct uuid heard, bool is_resto
     int err = store_system_events(service->node->store, ACCESS_NAMESPACE, cluster_access_take_event,
                                   access);
     look(access);
+    service_wake(service); // for the first fetch of keys
     return err ? err : access->is_stale ? ERR_MEMORY : 0;
 }
 

@@ -11,6 +11,8 @@
 #include "proto/base/list.h"
 #include "proto/model/access/access_fold.h"
 #include "proto/model/cluster/alarm.h"
+#include "server/cluster/authority_watch.h"
+#include "server/cluster/issuer_keys.h"
 #include "server/session/timer.h"
 
 struct append;
@@ -34,12 +36,16 @@ struct cluster_access {
     struct uuid seeded_token; // the one in admin_token_file; zeros: none
     struct instant seed_at;   // the earliest time to store its events (again)
     struct list_node changes; // requests that are being written, or wait for members to know it
-    struct list_node waiting; // calls that wait for an earlier change of their token
+    struct list_node waiting; // calls that wait for an earlier change of their token, or for keys
+    struct list_node probes;  // see issuer_probes.h
+    struct issuer_keys keys;
+    struct authority_watch authorities;
 };
 
-// `heard`: what the data directory says, zeros: nothing.
+// `heard`: what the data directory says, zeros: nothing. `fetcher` may be NULL.
 void cluster_access_init(struct cluster_access *access, struct service *service,
-                         struct cluster *cluster, struct uuid heard);
+                         struct cluster *cluster, struct uuid heard, struct key_fetcher *fetcher);
+void cluster_access_shut_down(struct cluster *cluster); // answers the calls, and ends the fetches
 void cluster_access_deinit(struct cluster_access *access);
 
 // An event that is in the log; a store_event_found of ACCESS_NAMESPACE.
@@ -59,8 +65,9 @@ void cluster_access_raise_alarms(const struct cluster *cluster, struct alarm_set
 
 // For a node that only reads, and has no cluster: publishes what its log says, as tokens expire.
 int access_read_stored(struct service *service, struct uuid heard, bool is_restored,
-                       const uint8_t *admin_token_hash) MUST_CHECK;
-void access_reader_free(struct service *service); // may be missing
+                       const uint8_t *admin_token_hash, struct key_fetcher *fetcher) MUST_CHECK;
+void access_reader_turn(struct cluster_access *access); // publishes the keys that it fetches
+void access_reader_free(struct service *service);       // may be missing
 
 // --- access_seed.c -----------------------------------------------------------------------------
 
@@ -83,6 +90,9 @@ void cluster_access_take_request(struct cluster *cluster, struct call *call); //
 // Stores the events of admin_token_file that the log lacks, as soon as the cluster allows it.
 // Each turn, but not at the start: view.may_produce is not valid before the first turn.
 void cluster_access_store_seed(struct cluster *cluster);
+// Stores a source's keys. The outcome goes to issuer_keys_stored, unless this fails: ERR_MEMORY.
+int cluster_access_store_keys(struct cluster *cluster, const struct access_event *source,
+                              const struct login_terms *terms, struct bytes keys) MUST_CHECK;
 void cluster_access_appended(struct append *append);
 // Answers those whose changes are known; once the cluster is over, all that are durable.
 void cluster_access_answer_due(struct cluster *cluster);

@@ -2,11 +2,41 @@
 
 #include "proto/model/events/event.h"
 
+static struct append_run *runs_of(const struct access_change *change, uint32_t *count_out)
+{
+    *count_out = (uint32_t)(change->runs.length / sizeof(struct append_run));
+    return (struct append_run *)(void *)change->runs.data;
+}
+
 static int add_encoded(struct access_change *change, struct bytes data)
 {
-    int err = event_append_plain(&change->events, bytes_of_text(ACCESS_NAMESPACE), data);
-    change->events_count += err == 0;
-    return err;
+    const size_t before = change->events.length;
+    if (buffer_reserve(&change->runs, sizeof(struct append_run)) ||
+        event_append_plain(&change->events, bytes_of_text(ACCESS_NAMESPACE), data)) {
+        return ERR_MEMORY;
+    }
+    const uint32_t length = (uint32_t)(change->events.length - before);
+    uint32_t count;
+    struct append_run *runs = runs_of(change, &count);
+    if (count == 0 || runs[count - 1].count == CHUNK_EVENTS_MAX ||
+        runs[count - 1].length + length > CHUNK_BODY_BYTES_CLOSE) {
+        runs[count++] = (struct append_run){0};
+        change->runs.length += sizeof *runs;
+    }
+    runs[count - 1].count++;
+    runs[count - 1].length += length;
+    change->events_count++;
+    return 0;
+}
+
+void access_change_store(struct access_change *change)
+{
+    change->append = (struct append){.kind = APPEND_SYSTEM,
+                                     .bytes = buffer_bytes(&change->events),
+                                     .events = change->events_count};
+    change->append.runs = runs_of(change, &change->append.runs_count);
+    list_append(&change->cluster->access.changes, &change->link);
+    service_append(change->cluster->service, &change->append, APPEND_OF_ACCESS);
 }
 
 int access_change_add(struct access_change *change, const struct access_event *event)
@@ -50,6 +80,16 @@ int access_change_add_grant(struct access_change *change, struct access_event ev
     }
     buffer_deinit(&data);
     return err;
+}
+
+int access_change_add_keys(struct access_change *change, const struct access_event *source,
+                           const struct login_terms *terms, struct bytes keys)
+{
+    assert(keys.length > 0);
+    const struct access_event event = {
+        .kind = ACCESS_KEYS, .about = access_keys_id(&source->about, terms), .name = source->name};
+    return access_change_add_grant(change, event, (struct access_grant){0},
+                                   &(struct login_terms){.keys = keys, .source_id = source->about});
 }
 
 struct uuid access_change_draw_id(const struct access_change *change)

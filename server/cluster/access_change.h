@@ -10,12 +10,12 @@
 struct access_change {
     struct list_node link;
     struct cluster *cluster;
-    struct call *call;           // NULL: the change is of admin_token_file
+    struct call *call;           // NULL: the change is of admin_token_file, or of keys
     enum access_event_kind kind; // of the thing that the request adds, changes or ends
     struct buffer events;
     uint32_t events_count;
     struct append append;
-    struct append_run run;
+    struct buffer runs;   // struct append_run
     struct event_id last; // of its events, once they are durable; none: they are in the store
     struct timer timer;   // then it is answered, even if members do not know it
     char dropped[RIGHTS_SUMMARY_SIZE]; // the rights that the token or rule loses
@@ -31,6 +31,13 @@ int access_change_add_end(struct access_change *change, const struct uuid *about
 int access_change_add_grant(struct access_change *change, struct access_event event,
                             struct access_grant grant, const struct login_terms *terms) MUST_CHECK;
 
+// Appends the keys of a source with these terms. ERR_MEMORY.
+int access_change_add_keys(struct access_change *change, const struct access_event *source,
+                           const struct login_terms *terms, struct bytes keys) MUST_CHECK;
+
+// Stores the events in one append, whose outcome goes to cluster_access_appended.
+void access_change_store(struct access_change *change);
+
 // Encodes an event with that grant and those terms, as above. ERR_MEMORY.
 int access_event_encode_with(struct access_event event, struct access_grant grant,
                              const struct login_terms *terms, struct buffer *out) MUST_CHECK;
@@ -42,6 +49,12 @@ struct uuid access_change_draw_id(const struct access_change *change);
 // empty if there is no such set.
 struct bytes access_stored_keys(const struct access_fold *fold, const struct uuid *keys_id,
                                 struct event_id *id_out);
+
+// Whether the terms are those of an issuer without fixed keys.
+static inline bool login_terms_need_fetch(const struct login_terms *source)
+{
+    return source->issuer.length > 0 && source->keys.length == 0;
+}
 
 // Returns "token", "source" or "rule".
 const char *access_kind_noun(enum access_event_kind kind);

@@ -16,6 +16,7 @@
 #include "replication/spread.h"
 #include "server/cluster/access_change.h"
 #include "server/cluster/access_rows.h"
+#include "server/cluster/issuer_probes.h"
 #include "server/session/access/audit.h"
 
 enum {
@@ -317,9 +318,13 @@ static int add_events(struct access_change *change, struct bytes fetched_keys)
 
 static void change_free(struct access_change *change)
 {
+    if (!change) {
+        return;
+    }
     list_remove(&change->link);
     timer_clear(&change->cluster->service->timers, &change->timer);
     buffer_deinit(&change->events);
+    buffer_deinit(&change->runs);
     free(change);
 }
 
@@ -399,28 +404,6 @@ static struct access_change *change_new(struct cluster *cluster, struct call *ca
     return change;
 }
 
-static void change_store(struct access_change *change)
-{
-    list_append(&change->cluster->access.changes, &change->link);
-    service_append_events(change->cluster->service, &change->append, &change->run,
-                          buffer_bytes(&change->events), change->events_count, APPEND_OF_ACCESS);
-}
-
-static void change_begin(struct cluster *cluster, struct call *call, struct bytes fetched_keys)
-{
-    struct access_change *change = change_new(cluster, call);
-    if (!change) {
-        call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
-        return;
-    }
-    if (add_events(change, fetched_keys)) {
-        call_refuse(cluster->node, call, WIRE_BUSY, TEXT_NO_MEMORY);
-        change_free(change);
-        return;
-    }
-    change_store(change);
-}
-
 void cluster_access_store_seed(struct cluster *cluster)
 {
     struct cluster_access *access = &cluster->access;
@@ -452,7 +435,23 @@ void cluster_access_store_seed(struct cluster *cluster)
         change_free(change);
         return;
     }
-    change_store(change);
+    access_change_store(change);
+}
+
+int cluster_access_store_keys(struct cluster *cluster, const struct access_event *source,
+                              const struct login_terms *terms, struct bytes keys)
+{
+    struct access_change *change = change_new(cluster, NULL);
+    if (!change) {
+        return ERR_MEMORY;
+    }
+    change->kind = ACCESS_KEYS;
+    if (access_change_add_keys(change, source, terms, keys)) {
+        change_free(change);
+        return ERR_MEMORY;
+    }
+    access_change_store(change);
+    return 0;
 }
 
 static void audit_seed(const struct access_change *change)
@@ -479,6 +478,12 @@ void cluster_access_appended(struct append *append)
     struct access_change *change = container_of(append, struct access_change, append);
     struct service *service = change->cluster->service;
     int err = append->result;
+    if (change->kind == ACCESS_KEYS) {
+        issuer_keys_stored(&change->cluster->access, err,
+                           (struct event_id){.counter = append->first, .actor = append->actor});
+        change_free(change);
+        return;
+    }
     if (err && !change->call) {
         service_log(service, LOG_WARNING,
                     "cannot store the events of admin_token_file: %s: trying again",
@@ -524,29 +529,47 @@ static bool must_wait(struct cluster *cluster, const struct request_access *requ
     return false;
 }
 
+// Refuses or begins a call of the waiting list, unless it has to wait for an issuer's keys. It is
+// checked again when they are there, because other changes do not wait for it.
+static void try_call(struct cluster *cluster, struct call *call)
+{
+    const struct request_access *request = &call->request.access;
+    struct reason reason = {.text = "this node is stopping"};
+    struct login_terms source;
+    struct bytes keys = {0};
+    enum wire_error wrong =
+        cluster->is_over ? WIRE_SHUTTING_DOWN : check_change(cluster, request, &reason);
+    if (!wrong && kind_of(cluster, request) == ACCESS_TRUSTED &&
+        login_request_needs_keys(&cluster->access.fold, request, &source)) {
+        int result = issuer_probe_ask(cluster, call, &source, &keys, &reason);
+        if (result == KEY_FETCH_RUNNING) {
+            return;
+        }
+        wrong = result == 0 ? 0 : result == ERR_BUSY ? WIRE_BUSY : WIRE_REFUSED;
+    }
+    list_remove(&call->letter.link);
+    struct access_change *change = wrong ? NULL : change_new(cluster, call);
+    if (!wrong && (!change || add_events(change, keys))) {
+        wrong = WIRE_BUSY;
+        reason_set(&reason, 0, TEXT_NO_MEMORY);
+    }
+    issuer_probe_end(cluster, call);
+    if (wrong) {
+        change_free(change);
+        call_refuse(cluster->node, call, wrong, reason.text);
+    } else {
+        access_change_store(change);
+    }
+}
+
 static void begin_waiting(struct cluster *cluster)
 {
     LIST_FOR_EACH(&cluster->access.waiting, link)
     {
         struct call *call = call_of_link(link);
-        if (!cluster->is_over && must_wait(cluster, &call->request.access)) {
-            continue;
-        }
-        list_remove(link);
-        struct reason reason = {.text = "this node is stopping"};
-        enum wire_error wrong = cluster->is_over
-                                    ? WIRE_SHUTTING_DOWN
-                                    : check_change(cluster, &call->request.access, &reason);
-        struct login_terms source;
-        if (wrong) {
-            call_refuse(cluster->node, call, wrong, reason.text);
-        } else if (kind_of(cluster, &call->request.access) == ACCESS_TRUSTED &&
-                   login_request_needs_keys(&cluster->access.fold, &call->request.access,
-                                            &source)) {
-            call_refuse(cluster->node, call, WIRE_REFUSED,
-                        "this node cannot fetch keys: give them with --keys");
-        } else {
-            change_begin(cluster, call, (struct bytes){0});
+        if (cluster->is_over || (!issuer_probe_is_running(cluster, call) &&
+                                 !must_wait(cluster, &call->request.access))) {
+            try_call(cluster, call);
         }
     }
 }

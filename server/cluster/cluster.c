@@ -387,7 +387,6 @@ static struct cluster *cluster_make(struct service *service, const struct cluste
     backlog_watch_init(&cluster->backlog_watch, service->node->cluster_timeout_ms);
     step_watch_init(&cluster->step_watch, node_timeout(service->node, CLUSTER_TIMEOUT_MS_DEFAULT));
     inquiries_init(&cluster->inquiries, cluster);
-    cluster_access_init(&cluster->access, service, cluster, config->access_on);
     cluster->actions = malloc(sizeof *cluster->actions);
     if (!cluster->actions || cluster_make_leader(cluster) ||
         router_new(service, cluster->leader, &cluster->router) ||
@@ -409,6 +408,7 @@ int cluster_new(struct service *service, const struct cluster_config *config, st
         return reason_set(reason, ERR_MEMORY, "out of memory: cannot set up the cluster");
     }
     service->cluster = cluster;
+    cluster_access_init(&cluster->access, service, cluster, config->access_on, config->fetcher);
     int err = cluster_make_replica(cluster, config);
     member_waits_init(&cluster->member_waits, service, cluster->replica);
     if (err == 0 && config->admin_token_hash) {
@@ -480,7 +480,7 @@ void cluster_shut_down(struct cluster *cluster)
     }
     leader_shut_down(cluster->leader);
     cluster_refuse_commands(cluster);
-    cluster_access_answer_due(cluster);
+    cluster_access_shut_down(cluster);
     retention_shut_down(cluster->retention);
     retention_turn_parked(cluster->retention);
     member_waits_shut_down(&cluster->member_waits);

@@ -12,6 +12,7 @@
 
 struct append;
 struct cluster;
+struct key_fetcher;
 struct node;
 struct read;
 struct service;
@@ -55,7 +56,8 @@ struct cluster_config {
     // nowhere.
     const char *address;
     const char *plain_address;
-    const char *socket; // path of the one in the data directory; empty or NULL: none
+    const char *socket;          // path of the one in the data directory; empty or NULL: none
+    struct key_fetcher *fetcher; // it must outlive the cluster; NULL: this node fetches no keys
 };
 
 // With the first service of the node, before its loop runs: reads the member events and records of

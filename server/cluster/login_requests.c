@@ -92,18 +92,13 @@ static bool next_changed_source(const struct access_fold *fold,
     return true;
 }
 
-static bool is_fetched(const struct login_terms *source)
-{
-    return source->issuer.length > 0 && source->keys.length == 0;
-}
-
 bool login_request_needs_keys(const struct access_fold *fold, const struct request_access *request,
                               struct login_terms *terms_out)
 {
     struct stored source;
     uint32_t next = 0;
     while (request->which != ACCESS_REMOVE && next_changed_source(fold, request, &next, &source)) {
-        if (is_fetched(&source.terms)) {
+        if (login_terms_need_fetch(&source.terms)) {
             *terms_out = source.terms;
             return true;
         }
@@ -155,8 +150,8 @@ static int check_source(const struct access_fold *fold, const struct request_acc
         if (err) {
             return err;
         }
-        if (is_fetched(terms) && !(bytes_equal(terms->issuer, fetched.issuer) &&
-                                   bytes_equal(terms->issuer_ca, fetched.issuer_ca))) {
+        if (login_terms_need_fetch(terms) && !(bytes_equal(terms->issuer, fetched.issuer) &&
+                                               bytes_equal(terms->issuer_ca, fetched.issuer_ca))) {
             return reason_set(reason, ERR_INVALID,
                               "members that were cut off have trusted different issuers under "
                               "this name: remove it, and trust each under its own name");
@@ -178,20 +173,14 @@ static int add_source(struct access_change *change, struct stored source, struct
     if (uuid_is_zero(&source.event.about)) {
         source.event.about = access_change_draw_id(change);
     }
-    const struct access_grant none = {0};
-    int err = access_change_add_grant(change, source.event, none, &source.terms);
+    int err =
+        access_change_add_grant(change, source.event, (struct access_grant){0}, &source.terms);
     key_set_free(fixed);
-    if (err || !is_fetched(&source.terms)) {
+    if (err || !login_terms_need_fetch(&source.terms)) {
         return err;
     }
     // The keys of an earlier issuer are not ended, because the source may return to that issuer.
-    assert(fetched_keys.length > 0);
-    const struct access_event keys = {.kind = ACCESS_KEYS,
-                                      .about = access_keys_id(&source.event.about, &source.terms),
-                                      .name = source.event.name};
-    return access_change_add_grant(
-        change, keys, none,
-        &(struct login_terms){.keys = fetched_keys, .source_id = source.event.about});
+    return access_change_add_keys(change, &source.event, &source.terms, fetched_keys);
 }
 
 // Rules beyond the size of an append stay in the list, but match no login without their source.

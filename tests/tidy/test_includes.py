@@ -12,6 +12,7 @@ PROTO = MODEL + ["proto/wire/"]
 TEXT = ["proto/text/"]
 OS = ["proto/os/"]
 LOGIN = ["proto/login/"]
+CURL_NEEDS = ["proto/os/library.h", "proto/tls/authorities.h"]
 
 
 def model(*names: str) -> list[str]:
@@ -57,7 +58,7 @@ TABLE = {
     "proto/text": MODEL,
     "proto/login": MODEL + TEXT,
     "proto/tls": BASE,
-    "proto/os": [],
+    "proto/os": ["proto/base/err.h"],
     "proto/yaml": BASE,
     "storage": MODEL
     + ["storage/causal/view.h", "storage/causal/delivery_map.h"]
@@ -101,7 +102,7 @@ TABLE = {
     + session("subscription/kept", "subscription/subscription"),
     "server/session/access": PART_OF_SESSION
     + LOGIN
-    + session("call", "letter", "timer")
+    + session("call", "timer")
     + session("metrics")  # the audit log names protocols as the metrics do
     + ["proto/text/calendar.h"],  # times in the log
     "server/session/produce": PART_OF_SESSION
@@ -136,6 +137,7 @@ TABLE = {
     "server/cluster": MODEL
     + LOGIN
     + [
+        "proto/text/calendar.h",
         "storage/store.h",
         "storage/timers_query.h",
         "storage/identity.h",
@@ -197,7 +199,7 @@ TABLE = {
     + OS
     + ["server/config/", "server/log/"]
     + ["server/process.h", "server/server.h", "server/supervisor.h"],
-    "server": PROTO + TEXT + OS + LOGIN + ["storage/", "replication/", "server/"],
+    "server": PROTO + TEXT + OS + LOGIN + ["storage/", "replication/", "server/"] + CURL_NEEDS,
     "client": PROTO + ["client/core/"],
     "client/core": PROTO + ["client/weir.h", "client/weir/"],
     "client/blocking": PROTO + ["proto/tls/", "client/"],
@@ -211,7 +213,7 @@ TABLE = {
     + model("access/derived_token", "access/rights_text", "access/token"),
     "client-cli/common": PROGRAM
     + ["proto/os/service_manager.h"]
-    + ["proto/tls/authorities.h"]  # for libcurl
+    + CURL_NEEDS
     + ["proto/os/systemd_copy.h"]  # a refused token may need a restart
     + model("numbered/number_range")  # notices name numbers
     + model("removal/gone_doubt", "removal/gone_notice")  # and causes, as a node does
@@ -294,7 +296,7 @@ SERVER_ROOT_FILES = {
     for name in ("main", "run", "node_storage", "backup_intake", "receive_backup", "supervisor")
     + ("process", "server")
     + ("admin_token", "certificate_watch", "process_memory", "temporary_directory", "turn")
-    + ("lifecycle", "parent_watch", "repair")
+    + ("https_fetcher", "key_download", "lifecycle", "parent_watch", "repair")
     for ending in "ch"
 }
 
@@ -325,7 +327,7 @@ LIBRARIES = {
         13,
     ),
     "microhttpd.h": (("client-cli/serve/gateway.c",), 1),
-    "curl/": (("client-cli/common/http.c",), 1),
+    "curl/": (("client-cli/common/http.c", "server/key_download.c"), 2),
     "jansson.h": (
         (
             "proto/text/event_json.c",

@@ -117,7 +117,7 @@ unit_tests += {
         compile_args: '-DVECTORS_FILE="' + meson.project_source_root() / 'tests/data/jwts.json"',
       ),
     ],
-    'names': ['authority', 'jwt', 'key_set'],
+    'names': ['authority', 'discovery', 'jwt', 'key_set'],
     'sources': files('proto/login/sample_certificate.c'),
     'suites': ['threads'],
   },
@@ -355,6 +355,16 @@ unit_tests += {
     'dependencies': [frontend, node, storage, replication, wire, model, base],
     'names': ['access_members', 'backlog_watch', 'cluster', 'format_gate'],
     'sources': files('server/cluster_fixture.c'),
+  },
+  'server/cluster/logins': {
+    'folder': 'server/cluster',
+    'dependencies': [frontend, node, storage, replication, wire, model, base, libcrypto],
+    'names': ['issuer_keys', 'login_requests'],
+    'sources': files(
+      'proto/login/sample_certificate.c',
+      'server/cluster/login_fixture.c',
+      'server/cluster_fixture.c',
+    ),
   },
   'server/retention': {
     'dependencies': [frontend, node, storage, replication, wire, model, base],

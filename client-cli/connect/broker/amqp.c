@@ -26,12 +26,12 @@
 #endif
 
 #include "client-cli/common/clock.h"
-#include "client-cli/common/library.h"
 #include "client-cli/connect/broker/routing_key.h"
 #include "client-cli/connect/sink.h"
 #include "client-cli/connect/url.h"
 #include "proto/base/hash.h"
 #include "proto/base/limits.h"
+#include "proto/os/library.h"
 #include "proto/text/calendar.h"
 
 #define LIBRARY "librabbitmq.so.4"

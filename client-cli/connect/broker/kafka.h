@@ -3,8 +3,8 @@
 
 #include <librdkafka/rdkafka.h>
 
-#include "client-cli/common/library.h"
 #include "client-cli/connect/run.h"
+#include "proto/os/library.h"
 
 #define KAFKA_FUNCTIONS(X)                                                                         \
     X(rd_kafka_clusterid)                                                                          \

@@ -15,11 +15,11 @@
 #include <sys/random.h>
 
 #include "client-cli/common/clock.h"
-#include "client-cli/common/library.h"
 #include "client-cli/connect/database/postgres_connection.h"
 #include "client-cli/connect/database/postgres_copy.h"
 #include "client-cli/connect/database/postgres_error.h"
 #include "proto/base/hash.h"
+#include "proto/os/library.h"
 #include "proto/text/json_writer.h"
 
 // clang-format off

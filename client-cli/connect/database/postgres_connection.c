@@ -13,8 +13,8 @@
 #include <stdlib.h>
 #include <sys/socket.h>
 
-#include "client-cli/common/library.h"
 #include "client-cli/connect/database/postgres_error.h"
+#include "proto/os/library.h"
 
 // clang-format off
 #define FUNCTIONS(X)                                                                               \

@@ -6,9 +6,9 @@
 #include <sqlite3.h>
 #include <stdlib.h>
 
-#include "client-cli/common/library.h"
 #include "client-cli/connect/database/database.h"
 #include "proto/base/hash.h"
+#include "proto/os/library.h"
 #include "proto/text/json_writer.h"
 
 #define FUNCTIONS(X)                                                                               \

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <pthread.h>
+#include <stdatomic.h>
 
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
@@ -28,9 +29,18 @@ struct fetched_set {
 
 // The first loop owns the sets, and holds the lock while it changes the list.
 struct fetched_keys {
+    struct service *first_loop;
     pthread_mutex_t lock;
     struct list_node sets;
+    bool is_closed;       // under the lock: the node fetches nothing any more
+    atomic_bool has_news; // a wish, or the result of a fetch
 };
+
+// NULL: the source has no set. The first loop's thread, or under the lock.
+struct fetched_set *fetched_keys_set_of(struct fetched_keys *fetched, const struct uuid *source);
+
+// Sets `has_news`, and wakes the first loop. Any thread.
+void fetched_keys_notify(void *fetched_keys);
 
 // Returns the key set that this node has fetched for the source, unless the stored set, whose event
 // has the id `stored` (none: there is no such set), is newer. Otherwise the result is empty.

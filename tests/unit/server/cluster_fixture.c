@@ -451,12 +451,13 @@ void cluster_node_open(struct cluster_fixture *fixture, unsigned index, uint16_t
         .save_identity = save_identity,
         .own_directory = own_directory,
         .save_context = node,
+        .fetcher = node->fetcher,
     };
     struct reason reason = {0};
     snprintf(config.advertise.text, sizeof config.advertise.text, "node%u:1", index);
-    int result = node->only_reads
-                     ? access_read_stored(node->service, (struct uuid){{0}}, false, NULL)
-                     : cluster_new(node->service, &config, &reason);
+    int result = node->only_reads ? access_read_stored(node->service, (struct uuid){{0}}, false,
+                                                       NULL, node->fetcher)
+                                  : cluster_new(node->service, &config, &reason);
     node->has_failed = result != 0;
     ck_assert_msg(result == 0 || node->may_fail, "%s", reason.text);
     ck_assert_int_eq(session_open(node->service, node, &node->session), 0);

@@ -53,6 +53,8 @@ struct cluster_node {
     uint64_t reserve_bytes;  // of its disk; set before it is opened
     uint64_t list_bytes_max; // of its store; likewise
     char log_text[1024];     // of warnings: the last
+
+    struct key_fetcher *fetcher; // may be NULL; set before it is opened
 };
 
 // Bytes from one side to the other.

@@ -1,5 +1,6 @@
 // No kind of request is left out of the audit log by mistake, and no value can break a line.
 
+#include "proto/model/access/access_event.h"
 #include "proto/model/requests/request_type.h"
 #include "server/session/access/audit.h"
 #include "server/session/access/audit_acts.h"
@@ -44,9 +45,9 @@ static const struct {
     [REQUEST_TIMERS] = NOT_AN_ACT,
     [REQUEST_CLUSTER] =
         SUB_KINDS(cluster, CLUSTER_UPGRADE, BIT(CLUSTER_STATUS) | BIT(CLUSTER_VERIFY)),
-    [REQUEST_ACCESS] = SUB_KINDS(access, ACCESS_DELETE_SESSION,
+    [REQUEST_ACCESS] = SUB_KINDS(access, ACCESS_LOGINS,
                                  BIT(ACCESS_LIST) | BIT(ACCESS_SOCKET) | BIT(ACCESS_CLIENTS) |
-                                     BIT(ACCESS_SESSIONS)),
+                                     BIT(ACCESS_SESSIONS) | BIT(ACCESS_LOGINS)),
     [REQUEST_RETENTION] = SUB_KINDS(retention, RETENTION_DELETE, BIT(RETENTION_LIST)),
     [REQUEST_PARKED] = SUB_KINDS(parked, PARKED_DISCARD, 0),
     [REQUEST_PENDING] = SUB_KINDS(pending, PENDING_DELETE_HOLDER, BIT(PENDING_DELETE_HOLDER) - 1),
@@ -101,6 +102,43 @@ START_TEST(dry_runs_are_not_acts)
     for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
         ck_assert_ptr_null(audit_act_of(&requests[i]));
     }
+}
+END_TEST
+
+static void expect_login_act(enum access_request_kind which, struct login_terms terms,
+                             const char *wanted)
+{
+    struct buffer grant = {0};
+    struct audit_line line;
+    ck_assert_int_eq(access_grant_encode(&(struct access_grant){.has_terms = true}, &grant), 0);
+    ck_assert_int_eq(login_terms_encode(&terms, &grant), 0);
+    const struct request request = {.kind = REQUEST_ACCESS,
+                                    .access = {which, bytes_of_text("n"), buffer_bytes(&grant), 0}};
+    audit_act_describe(&request, &line);
+    ck_assert_str_eq(format(&line), wanted);
+    buffer_deinit(&grant);
+}
+
+START_TEST(acts_of_logins_name_their_terms_but_no_file)
+{
+    const struct bytes file = bytes_of_text("file");
+    const struct login_terms all = {.issuer = bytes_of_text("i"),
+                                    .audience = bytes_of_text("a"),
+                                    .issuer_ca = file,
+                                    .keys = file,
+                                    .authority = file};
+    const struct login_terms rule = {.source = bytes_of_text("s"),
+                                     .claims = {bytes_of_text("a=1"), bytes_of_text("b=2")},
+                                     .claims_count = 2};
+    const struct login_terms block = {.subject = bytes_of_text("s7")};
+    expect_login_act(ACCESS_TRUST, all,
+                     "access-trust name=\"n\" issuer=\"i\" audience=\"a\" issuer_ca=given "
+                     "keys=given authority=given");
+    expect_login_act(ACCESS_ADD, rule,
+                     "access-add name=\"n\" from=\"s\" claims=\"a=1, b=2\" expires=\"never\"");
+    expect_login_act(ACCESS_BLOCK, block,
+                     "access-block from=\"n\" subject=\"s7\" expires=\"never\"");
+    expect_login_act(ACCESS_UNBLOCK, block, "access-unblock from=\"n\" subject=\"s7\"");
 }
 END_TEST
 
@@ -194,6 +232,7 @@ int main(void)
     Suite *suite = suite_create("audit");
     suite_add(suite, each_request_is_an_act_or_is_listed);
     suite_add(suite, dry_runs_are_not_acts);
+    suite_add(suite, acts_of_logins_name_their_terms_but_no_file);
     suite_add(suite, values_are_escaped_and_tokens_hidden);
     suite_add(suite, a_token_at_the_end_of_a_shortened_value_is_hidden);
     suite_add(suite, the_longest_values_leave_room_for_all_fields);

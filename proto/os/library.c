@@ -1,6 +1,6 @@
 // A library is never unloaded, because it may have threads and handlers for exit.
 
-#include "client-cli/common/library.h"
+#include "proto/os/library.h"
 
 #include <assert.h>
 #include <dlfcn.h>

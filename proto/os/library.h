@@ -1,4 +1,4 @@
-// Loads a shared library on first use, so that other commands do not need it.
+// Loads a shared library on first use, so that a program needs it only for that purpose.
 //
 //     #define FUNCTIONS(X) X(sqlite3_open_v2) X(sqlite3_close)
 //     static struct { FUNCTIONS(LIBRARY_POINTER) } api;
