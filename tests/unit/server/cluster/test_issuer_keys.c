@@ -108,10 +108,12 @@ START_TEST(keys_are_fetched_hourly_and_stored_only_when_they_change)
 {
     open_with_company(1);
     const uint64_t events = access_of(0)->events_taken;
-    const uint64_t version = access_of(0)->fold.logins_version;
     logins_leap_minutes(59);
     ck_assert_uint_eq(fetchers[0].begun, 0);
-    logins_leap_minutes(62);
+    logins_leap_minutes(1);
+    ck_assert_uint_eq(fetchers[0].begun, 1);
+    const uint64_t version = access_of(0)->fold.logins_version;
+    logins_leap_minutes(61);
     ck_assert_uint_eq(fetchers[0].begun, 2);
     ck_assert_uint_eq(access_of(0)->events_taken, events);
     ck_assert_uint_eq(access_of(0)->fold.logins_version, version);
