@@ -162,7 +162,7 @@ static void note_failure(struct cluster_access *access, struct issuer *issuer,
     }
     if (strcmp(why->text, issuer->failure.text) != 0) {
         service_log(access->service, LOG_WARNING,
-                    "the keys of \"%s\" stay as they are, and this node will try again: %s",
+                    "the keys of %s stay as they are, and this node will try again: %s",
                     issuer->name, why->text);
     }
     issuer->failure = *why;
@@ -193,7 +193,7 @@ static int take_keys(struct cluster_access *access, struct issuer *issuer, struc
     set->counter = issuer->fetch_counter;
     issuer->needs_store |= is_new || issuer->is_scheduled;
     if (issuer->pause_ms != 0) {
-        service_log(access->service, LOG_INFO, "fetched the keys of \"%s\" again", issuer->name);
+        service_log(access->service, LOG_INFO, "fetched the keys of %s again", issuer->name);
     }
     // Otherwise steady wishes would put off the fetch that may replace a wrong stored set.
     if (issuer->is_scheduled) {
