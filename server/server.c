@@ -534,8 +534,8 @@ static int open_parts(struct server *server, struct reason *reason)
         err = certificate_watch_open(server->tls, server->node, server->logger,
                                      &server->supervisor.certificate_watch, reason);
     }
-    if (err == 0 && server->mqtt.openness != MQTT_OFF &&
-        FRONTEND_MQTT.start(server->services[0], &server->mqtt) != 0) {
+    // Even with `mqtt: off`, this node may be the one to publish the wills of a retired member.
+    if (err == 0 && FRONTEND_MQTT.start(server->services[0], &server->mqtt) != 0) {
         return reason_set(reason, ERR_MEMORY, "out of memory");
     }
     return err == 0 ? start_threads(server, reason) : err;

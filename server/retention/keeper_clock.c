@@ -11,6 +11,7 @@
 
 #include "proto/base/planted.h"
 #include "server/retention/retention_state.h"
+#include "storage/mqtt_use.h"
 
 #include <sys/param.h>
 
@@ -338,12 +339,15 @@ void keeper_clock_turn(struct retention *retention)
     if (!retention->clock.has_had_link) {
         (void)read_linked_clocks(retention);
     }
-    if (!instant_reached(retention->clock.next_look, service->now)) {
+    bool has_news = store_has_mqtt(service->node->store) && // only MQTT reads the guarded clock
+                    !guarded_clock_has(service->node, retention_misdatings(retention));
+    if (!has_news && !instant_reached(retention->clock.next_look, service->now)) {
         return;
     }
     retention->clock.next_look = instant_add(service->now, duration_ms(LOOK_MS));
     mark_arrivals(retention);
     uint64_t now_ms = keeper_clock_now(retention);
+    guarded_clock_set(service, now_ms, retention_misdatings(retention));
     log_held_timers(retention);
     if (store_port_gone_serial(service->port) > 0) {
         store_set_keeper_time(service->node->store, now_ms);

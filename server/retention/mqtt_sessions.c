@@ -13,7 +13,7 @@
 #include "proto/model/mqtt/session_row.h"
 #include "proto/model/reading/namespace_row.h"
 #include "server/retention/retention_state.h"
-#include "server/session/member_clocks.h"
+#include "server/session/record_age.h"
 #include "server/session/session.h"
 
 enum { SESSION_WALKS_MAX = 64 };
@@ -83,20 +83,10 @@ static void answer_walk(struct session_walk *walk, const char *text)
     walk_free(walk);
 }
 
-// Whether the session is connected or can be resumed, by the clock of the record's writer.
 static bool session_exists(const struct session_walk *walk)
 {
-    const struct service *service = walk->retention->service;
-    const struct session_record *record = &walk->session.newest;
-    if (!walk->session.block) {
-        return false;
-    }
-    uint64_t own_ms;
-    (void)member_clocks_translate(service, record->id.actor, record->timestamp_ms, &own_ms);
-    uint64_t now_ms = service_wall_ms(service);
-    uint64_t age_ms = now_ms > own_ms ? now_ms - own_ms : 0;
-    return record->state == RECORD_CONNECTED ||
-           session_record_is_resumable(record, record->timestamp_ms + age_ms);
+    return walk->session.block &&
+           record_age_is_alive(walk->retention->service, &walk->session.newest);
 }
 
 // --- Deleting ------------------------------------------------------------------------------------
@@ -289,8 +279,9 @@ static void search_record(struct session_walk *walk)
 }
 
 // Like the front end, it ignores a record that is not sound.
-static void take_record(struct found_session *session, struct block *block)
+static void take_record(struct session_walk *walk, struct block *block)
 {
+    struct found_session *session = &walk->session;
     struct bytes rest = block_bytes(block);
     struct slice slice;
     struct event event;
@@ -300,8 +291,9 @@ static void take_record(struct found_session *session, struct block *block)
                               slice.timestamp_ms, &record)) {
         return;
     }
-    if (record.keep_until_ms > session->keep_until_ms) {
-        session->keep_until_ms = record.keep_until_ms;
+    const uint64_t kept_until_ms = record_age_kept_until_ms(walk->retention->service, &record);
+    if (kept_until_ms > session->keep_until_ms) {
+        session->keep_until_ms = kept_until_ms;
     }
     if (!session->block || session_record_is_newer(&record, &session->newest)) {
         block_unref(session->block);
@@ -336,7 +328,7 @@ static void record_read(struct retention_read *reading)
     } else if (read->result == STORE_NOT_FOUND) {
         read_next_name(walk);
     } else if (read->block) {
-        take_record(&walk->session, read->block);
+        take_record(walk, read->block);
         read_next_name(walk);
     } else {
         retention_read_step(walk->retention, reading);

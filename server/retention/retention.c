@@ -5,6 +5,7 @@
 #include "proto/model/removal/policy.h"
 #include "proto/model/subscriptions/subscription_event.h"
 #include "server/durable/progress.h"
+#include "server/retention/mqtt_heir.h"
 #include "server/retention/retention_state.h"
 
 static uint64_t correct_timestamp(void *context, struct event_id id, uint64_t timestamp_ms)
@@ -135,6 +136,7 @@ void retention_turn(struct retention *retention, bool is_repairing)
     tree_removals_turn(retention);
     erases_turn(retention);
     mqtt_sessions_turn(retention);
+    mqtt_heir_turn(retention);
     keeper_clock_turn(retention);
     if (!is_repairing) { // the damage ends before the loop has read the chunk
         policies_turn(retention);

@@ -197,10 +197,11 @@ struct retention {
     struct groups *groups;
     const struct version_vector *heard; // retention_take_event was called for these events
     bool is_over;
-    struct list_node removes; // requests under way (remove.c)
-    struct list_node trees;   // the same (remove_tree.c)
-    uint32_t removes_count;   // in both lists
-    struct list_node erases;  // requests under way (erase.c)
+    struct instant next_heir_look; // see mqtt_heir.h
+    struct list_node removes;      // requests under way (remove.c)
+    struct list_node trees;        // the same (remove_tree.c)
+    uint32_t removes_count;        // in both lists
+    struct list_node erases;       // requests under way (erase.c)
     uint32_t erases_count;
     struct list_node unparks; // requests under way (unpark.c)
     uint32_t unparks_count;

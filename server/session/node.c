@@ -78,6 +78,7 @@ void node_free(struct node *node)
     missing_causes_deinit(&node->causes, node->store);
     reported_end_deinit(&node->reported_end);
     buffer_deinit(&node->cluster_alarms);
+    buffer_deinit(&node->guarded_clock.misdatings);
     access_unref(node->access);
     filter_unref(node->transient.kept);
     reply_guard_free(node->reply_guard);

@@ -15,6 +15,7 @@
 #include "server/session/access/token_log.h"
 #include "server/session/cluster_view.h"
 #include "server/session/former_clusters.h"
+#include "server/session/guarded_clock.h"
 #include "server/session/member_clocks.h"
 #include "server/session/metrics.h"
 #include "server/session/produce/local_key.h"
@@ -77,6 +78,7 @@ struct node {
     uint64_t (*resident_bytes)(void); // as in node_config
     struct cluster_view view;
     struct member_clocks clocks;
+    struct guarded_clock guarded_clock;
     struct transient_rules transient;
     atomic_bool is_draining;     // told to stop: not ready any more, but still serving
     atomic_bool stops_residents; // see resident.h

@@ -6,6 +6,7 @@
 #include "server/session/readiness.h"
 #include "server/session/service_state.h"
 #include "server/session/session.h"
+#include "storage/mqtt_use.h"
 
 uint16_t service_actor(const struct service *service)
 {
@@ -47,6 +48,11 @@ bool service_is_read_only(const struct service *service)
     return store_refusal(service->node->store, NULL) == ERR_DENIED;
 }
 
+bool service_has_mqtt(const struct service *service)
+{
+    return store_has_mqtt(service->node->store);
+}
+
 bool service_has_heard_members(const struct service *service)
 {
     const struct cluster_view *view = &service->node->view;
@@ -57,12 +63,6 @@ bool service_has_heard_members(const struct service *service)
 const struct version_vector *service_served(const struct service *service)
 {
     return store_port_served(service->port);
-}
-
-struct event_id service_own_last(const struct service *service)
-{
-    uint16_t actor = service_actor(service);
-    return (struct event_id){version_vector_get(store_port_vector(service->port), actor), actor};
 }
 
 uint64_t service_clock(const struct service *service)

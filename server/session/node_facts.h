@@ -16,15 +16,13 @@ size_t service_reader_bytes_max(const struct service *service); // this loop's s
 bool service_is_full(const struct service *service);            // its disk takes no produces
 bool service_is_read_only(const struct service *service);
 uint64_t service_free_bytes(const struct service *service); // this loop's share of the disk's
+bool service_has_mqtt(const struct service *service);       // see store_has_mqtt
 
 // Whether the node may produce, and no longer waits for the members to answer after its start.
 bool service_has_heard_members(const struct service *service);
 
 // The events that clients can read now. It is valid until the next turn.
 const struct version_vector *service_served(const struct service *service);
-
-// The last event that this node has written. Its counter is 0 if there is none.
-struct event_id service_own_last(const struct service *service);
 
 // The highest counter that this node has issued or stored. It follows time during a partition.
 uint64_t service_clock(const struct service *service);

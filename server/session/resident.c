@@ -64,6 +64,10 @@ void service_turn_resident(struct service *service)
         resident->has_stopped = true;
         resident->wind_down(resident);
     }
+    if (resident && resident->has_inherited_more) {
+        resident->has_inherited_more = false;
+        resident->inherit(resident);
+    }
     if (list_is_empty(&service->ready_resident)) {
         return;
     }

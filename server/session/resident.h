@@ -5,6 +5,7 @@
 #include <stdbool.h>
 
 #include "proto/base/err.h"
+#include "proto/model/events/version_vector.h"
 
 struct node;
 struct service;
@@ -14,7 +15,11 @@ struct resident {
     void (*turn)(struct resident *resident);      // some of its sessions are ready
     void (*wind_down)(struct resident *resident); // the node will shut down in a moment
     void (*free)(struct resident *resident);      // closes its sessions; nothing is in the store
+    void (*inherit)(struct resident *resident);   // `inherited` has grown
     bool has_stopped;
+    // The events of retired actors whose work this node must finish. `free` deinitialises it.
+    struct version_vector inherited;
+    bool has_inherited_more;
 };
 
 // The service frees it in the end.

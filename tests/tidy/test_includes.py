@@ -92,7 +92,7 @@ TABLE = {
     "server/durable/core": MODEL,
     "server/delivery": MODEL + ["storage/store.h"],
     "server/session": MODEL
-    + ["storage/store.h", "storage/identity.h", "server/delivery/"]
+    + ["storage/store.h", "storage/identity.h", "storage/mqtt_use.h", "server/delivery/"]
     + session("access/access", "access/audit", "access/client_list", "access/derived_access")
     + session("access/client_login", "access/token_log", "access/token_table", "access/token_usage")
     + session("produce/missing_causes", "produce/numbered", "produce/numbered_request")
@@ -167,6 +167,7 @@ TABLE = {
         "server/session/member_clocks.h",
         "server/session/metrics.h",
         "server/session/node_facts.h",
+        "server/session/record_age.h",
         "server/session/resident.h",
         "server/session/timer.h",
         "server/session/produce/transient.h",

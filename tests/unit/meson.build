@@ -221,6 +221,11 @@ unit_tests += {
     'sources': files('server/cluster_fixture.c'),
     'suites': ['faults'],
   },
+  'server/frontend/mqtt': {
+    'dependencies': [frontend, node, storage, replication, wire, model, base],
+    'names': ['mqtt_offline'],
+    'sources': files('server/cluster_fixture.c', 'server/retention/keeper_fixture.c'),
+  },
   'server/frontend/mqtt/codec': {
     'folder': 'server/frontend/mqtt',
     'dependencies': [frontend, text, model, base],

@@ -15,8 +15,8 @@
 #include "server/frontend/mqtt/subscribing.h"
 #include "server/frontend/mqtt/topic_filter.h"
 #include "server/session/access/access.h"
-#include "server/session/member_clocks.h"
 #include "server/session/node_facts.h"
+#include "server/session/record_age.h"
 
 enum {
     HEAD_BYTES_MAX = ATTRIBUTES_BYTES_MAX + NAMESPACE_BYTES_MAX,
@@ -95,25 +95,15 @@ void admission_take_connect(struct device *device, const struct packet_connect *
 
 // --- The earlier connection --------------------------------------------------------------------
 
-// Returns the time by the clock of the record's writer.
-static uint64_t writer_now_ms(const struct device *device, const struct session_record *record)
-{
-    const struct service *service = device_service(device);
-    uint64_t stored_ms;
-    (void)member_clocks_translate(service, record->id.actor, record->timestamp_ms, &stored_ms);
-    uint64_t now_ms = service_wall_ms(service);
-    return record->timestamp_ms + (now_ms > stored_ms ? now_ms - stored_ms : 0);
-}
-
 static bool is_resumable(const struct device *device, const struct session_record *record)
 {
-    return session_record_is_resumable(record, writer_now_ms(device, record));
+    return record_age_allows_resuming(device_service(device), record);
 }
 
 static bool is_in_use(const struct device *device, const struct session_record *record)
 {
     return record && login_is_valid(device_service(device), &record->login) &&
-           (record->state == RECORD_CONNECTED || is_resumable(device, record));
+           record_age_is_alive(device_service(device), record);
 }
 
 // A session that was made without a token belongs to a client that may read all its filters.
@@ -167,11 +157,9 @@ static const struct session_record *find_predecessor(struct device *device)
 
 static bool is_will_due(const struct device *device, const struct session_record *earlier)
 {
-    bool is_delayed = earlier->state == RECORD_CONNECTED
-                          ? earlier->will_delay_s > 0
-                          : writer_now_ms(device, earlier) <
-                                earlier->ended_ms + (uint64_t)earlier->will_delay_s * 1000;
     const struct service *service = device_service(device);
+    bool is_delayed =
+        record_age_offline_ms(service, earlier) < (uint64_t)earlier->will_delay_s * 1000;
     return earlier->will_events > 0 && !(is_delayed && device->has_session) &&
            login_may_publish(service, &earlier->login, earlier->will) &&
            session_may_publish(device->session, earlier->will);

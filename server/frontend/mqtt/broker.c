@@ -1,9 +1,9 @@
 #include "server/frontend/mqtt/broker.h"
 
-#include <sys/param.h>
-
 #include "proto/base/hash.h"
 #include "server/session/node_facts.h"
+
+enum { STEP_MS = 1000 }; // a smaller step of the wall clock is ignored
 
 int broker_open_session(struct broker *broker, void *owner, struct session **session_out)
 {
@@ -18,12 +18,30 @@ int broker_open_session(struct broker *broker, void *owner, struct session **ses
 
 void broker_plan_recovery(struct broker *broker, uint64_t due_ms)
 {
-    broker->recovery.planned_ms =
-        MAX(broker->recovery.planned_ms, service_wall_ms(broker->service));
     if (due_ms < broker->recovery.next_ms) {
         broker->recovery.next_ms = due_ms;
         session_wake(broker->session);
     }
+}
+
+uint64_t broker_look_at_clock(struct broker *broker)
+{
+    const uint64_t now_ms = service_wall_ms(broker->service);
+    const struct instant now = service_now(broker->service);
+    const uint64_t expected_ms =
+        broker->course.wall_ms + (uint64_t)(now.ns - broker->course.at.ns) / 1000000;
+    if (now_ms > expected_ms + STEP_MS || now_ms + STEP_MS < expected_ms) {
+        broker->course.wall_ms = now_ms;
+        broker->course.at = now;
+        broker_plan_recovery(broker, RECOVER_ALL);
+    }
+    return now_ms;
+}
+
+uint64_t broker_steady_since_ms(const struct broker *broker, uint64_t reading_ms, uint64_t now_ms)
+{
+    bool is_of_course = reading_ms >= broker->course.wall_ms && reading_ms <= now_ms + 2 * STEP_MS;
+    return is_of_course ? reading_ms : broker->course.wall_ms;
 }
 
 uint64_t broker_draw(struct broker *broker)

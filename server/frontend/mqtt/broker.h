@@ -42,15 +42,19 @@ struct broker {
     struct list_node awaited;
     uint64_t await_id; // 0: no wait is open
 
-    // Searches this node's records for the open connections and the wills that no device has. Each
-    // loop takes its own records, and the first also those of the earlier runs.
+    // The wall clock has run steadily since it showed this time.
+    struct {
+        uint64_t wall_ms;
+        struct instant at;
+    } course;
+
+    // Searches the records for the open connections and the wills that no device has. Each loop
+    // takes its own records, and the first also those of the earlier runs and of retired actors.
     struct {
         struct mqtt_reader reader;
-        uint64_t earlier_counter; // the last of the earlier runs, or 0
-        uint64_t from_ms;         // the search is for the wills that are due from then on,
-        uint64_t until_ms;        // and up to then
+        bool takes_earlier_runs;
+        uint64_t from_ms;       // the search is for the wills that are due from then on
         uint64_t next_ms;       // `from_ms` of the next search, which begins then; UINT64_MAX: none
-        uint64_t planned_ms;    // an earlier time means that the clock was set back
         uint32_t records_count; // that the search has read
         uint32_t devices_count;
         struct instant at; // it goes on no earlier
@@ -77,6 +81,13 @@ int broker_open_session(struct broker *broker, void *owner,
 
 // Asks for a recovery of the wills that are due from this time on.
 void broker_plan_recovery(struct broker *broker, uint64_t due_ms);
+
+// Returns the wall clock's time. If the clock has been set, it begins a course and a recovery.
+uint64_t broker_look_at_clock(struct broker *broker);
+
+// Returns this earlier reading of the node's clock, or else the start of the course if the reading
+// is not a part of it. A wait that counts from that time cannot end early.
+uint64_t broker_steady_since_ms(const struct broker *broker, uint64_t reading_ms, uint64_t now_ms);
 
 // Returns a number that is not expected to repeat.
 uint64_t broker_draw(struct broker *broker);

@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <stdlib.h>
 
-#include "proto/model/cluster/format.h"
 #include "server/frontend/mqtt/device_turn.h"
 #include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/recovery.h"
@@ -164,6 +163,11 @@ static void close_devices(struct resident *resident)
     }
 }
 
+static void inherit_events(struct resident *resident)
+{
+    broker_plan_recovery(container_of(resident, struct broker, resident), RECOVER_ALL);
+}
+
 static void free_broker(struct resident *resident)
 {
     struct broker *broker = container_of(resident, struct broker, resident);
@@ -178,9 +182,19 @@ static void free_broker(struct resident *resident)
     session_close(broker->session);
     timer_clear(service_timers(broker->service), &broker->timer);
     version_vector_deinit(&broker->watched);
+    version_vector_deinit(&broker->resident.inherited);
     buffer_deinit(&broker->packets);
     buffer_deinit(&broker->subscription_ids);
     free(broker);
+}
+
+static uint32_t take_mark(struct broker *broker)
+{
+    struct mqtt_shared *shared = broker->shared;
+    unsigned undrawn = 0;
+    atomic_compare_exchange_strong(&shared->first_mark, &undrawn,
+                                   (uint32_t)broker_draw(broker) | 1);
+    return atomic_load(&shared->first_mark) + atomic_fetch_add(&shared->brokers_count, 1);
 }
 
 struct broker *broker_of(struct service *service, const struct mqtt_settings *settings)
@@ -189,13 +203,16 @@ struct broker *broker_of(struct service *service, const struct mqtt_settings *se
     if (service_resident(service)) {
         broker = container_of(service_resident(service), struct broker, resident);
     } else if ((broker = calloc(1, sizeof *broker)) != NULL) {
-        broker->resident =
-            (struct resident){.turn = serve_ready, .wind_down = close_devices, .free = free_broker};
+        broker->resident = (struct resident){.turn = serve_ready,
+                                             .wind_down = close_devices,
+                                             .free = free_broker,
+                                             .inherit = inherit_events};
         broker->service = service;
         broker->shared = settings && settings->shared ? settings->shared : &broker->unshared;
-        broker->mark = (uint32_t)broker_draw(broker);
+        broker->mark = take_mark(broker);
         broker->recovery.next_ms = UINT64_MAX;
-        broker->watch_at = broker->recovery.at = service_now(service);
+        broker->course.wall_ms = service_wall_ms(service);
+        broker->course.at = broker->watch_at = broker->recovery.at = service_now(service);
         list_init(&broker->orphans);
         list_init(&broker->waiting);
         list_init(&broker->awaited);
@@ -209,16 +226,14 @@ struct broker *broker_of(struct service *service, const struct mqtt_settings *se
 
 int broker_recover(struct service *service, const struct mqtt_settings *settings)
 {
-    const struct event_id last = service_own_last(service);
-    if (last.counter == 0 || service_format(service) < FORMAT_MQTT ||
-        service_is_read_only(service)) {
+    if (service_is_read_only(service)) {
         return 0;
     }
     struct broker *broker = broker_of(service, settings);
     if (!broker) {
         return ERR_MEMORY;
     }
-    broker->recovery.earlier_counter = last.counter;
+    broker->recovery.takes_earlier_runs = true;
     broker_plan_recovery(broker, RECOVER_ALL);
     return 0;
 }

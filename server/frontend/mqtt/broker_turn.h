@@ -1,5 +1,5 @@
 // Serves what has no connection: the watcher of records, the wait for the members, the devices that
-// end, and those that an earlier run of the node has left open.
+// end, and those that an earlier run of the node or a retired node has left open.
 #pragma once
 
 #include "server/frontend/mqtt/broker.h"

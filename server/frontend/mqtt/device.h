@@ -11,7 +11,7 @@
 enum device_state {
     DEVICE_AWAITING,    // the events that the linked members have
     DEVICE_LOADING,     // the session's records
-    DEVICE_WAITING,     // for the last record of the previous connection, which may have just ended
+    DEVICE_WAITING,     // for a record of another connection, which may have just ended or begun
     DEVICE_REGISTERING, // its first record is being stored
     DEVICE_CONNECTED,
     DEVICE_CLOSING, // it takes and delivers nothing; its produces are being stored
@@ -81,6 +81,7 @@ struct records {
     struct list_node held; // the records that cannot be judged yet, one for each actor
     enum record_need need;
     struct instant due;
+    uint64_t renew_ms; // by the wall clock
     struct instant written_at;
     size_t written_bytes;
 };
@@ -137,7 +138,8 @@ struct device {
     struct instant waits_until; // DEVICE_WAITING
     bool has_waited;
     bool is_counted_as_ending;
-    struct event_id recovered; // its record from an earlier run of this node; usually none
+    bool is_counted_as_registering;
+    struct event_id recovered; // the record that the recovery has made it for; usually none
 
     size_t budget_bytes[BUDGET_KINDS_COUNT]; // its part of the broker's
     struct filter_set filters;

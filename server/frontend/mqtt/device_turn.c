@@ -38,12 +38,23 @@ struct device *device_new(struct broker *broker)
     return device;
 }
 
+static bool is_recovered(const struct device *device)
+{
+    return !event_id_is_none(device->recovered);
+}
+
 static atomic_uint *endings_of(const struct device *device)
 {
     return &device->broker->shared->ending[device->node.hash % MQTT_ENDING_BUCKETS];
 }
 
-// Tells a stopping node, and the client's next connection, whether they should wait for the device.
+static atomic_uint *registrations_of(const struct device *device)
+{
+    return &device->broker->shared->registering[device->node.hash % MQTT_ENDING_BUCKETS];
+}
+
+// Tells a stopping node, the client's next connection and the recovery whether they should wait for
+// the device.
 static void publish_state(struct device *device)
 {
     const enum device_state state = device->state;
@@ -57,6 +68,11 @@ static void publish_state(struct device *device)
         device->is_counted_as_ending = is_ending;
         atomic_fetch_add(endings_of(device), is_ending ? 1u : -1u);
     }
+    bool is_registering = is_awaited && state == DEVICE_REGISTERING;
+    if (device->is_counted_as_registering != is_registering) {
+        device->is_counted_as_registering = is_registering;
+        atomic_fetch_add(registrations_of(device), is_registering ? 1u : -1u);
+    }
 }
 
 void device_free(struct device *device)
@@ -68,7 +84,7 @@ void device_free(struct device *device)
     if (device->is_watched) {
         hash_table_remove(&broker->devices, &device->node);
     }
-    broker->recovery.devices_count -= !event_id_is_none(device->recovered);
+    broker->recovery.devices_count -= is_recovered(device);
     list_remove(&device->link);
     list_remove(&device->await_link);
     timer_clear(service_timers(broker->service), &device->timer);
@@ -114,7 +130,7 @@ bool device_has_closed(const struct device *device)
 
 void device_release(struct device *device)
 {
-    if (event_id_is_none(device->recovered)) {
+    if (!is_recovered(device)) {
         device_close(device, CODE_SUCCESS, NULL);
     }
     device->output = NULL;
@@ -154,9 +170,24 @@ static void wait_for_predecessor(struct device *device)
     }
 }
 
+// The client may have returned, with a first record that is not stored yet. The recovery would
+// replace that record, and publish the will again.
+static void wait_for_successor(struct device *device)
+{
+    if (atomic_load(registrations_of(device)) > 0) {
+        device_wake_at(device, instant_add(service_now(device_service(device)),
+                                           duration_ms(PREDECESSOR_LOOK_MS)));
+    } else {
+        device->state = DEVICE_LOADING;
+        device_wake(device);
+    }
+}
+
 static void end_load(struct device *device)
 {
-    if (!event_id_is_none(device->recovered)) {
+    if (is_recovered(device) && atomic_load(registrations_of(device)) > 0) {
+        device->state = DEVICE_WAITING;
+    } else if (is_recovered(device)) {
         ending_recover(device);
     } else if (device->has_waited) {
         admission_register(device);
@@ -170,13 +201,13 @@ static void end_load(struct device *device)
 static void advance_opening(struct device *device)
 {
     if (device->state == DEVICE_AWAITING && list_is_empty(&device->await_link)) {
-        device->state = DEVICE_LOADING;
+        device->state = is_recovered(device) ? DEVICE_WAITING : DEVICE_LOADING;
     }
     if (device->state == DEVICE_LOADING && (device->is_id_assigned || records_load(device))) {
         end_load(device);
     }
     if (device->state == DEVICE_WAITING) {
-        wait_for_predecessor(device);
+        (is_recovered(device) ? wait_for_successor : wait_for_predecessor)(device);
     }
     if (device->state == DEVICE_REGISTERING &&
         (device->is_casual || !event_id_is_none(device->records.connection))) {

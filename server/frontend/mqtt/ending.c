@@ -13,18 +13,31 @@
 #include "server/frontend/mqtt/records.h"
 #include "server/session/node_facts.h"
 #include "server/session/readiness.h"
+#include "server/session/record_age.h"
 
-// If the clock has gone back by more than the delay, the will does not wait for it to catch up.
-uint64_t ending_will_due_ms(uint64_t ended_ms, uint32_t will_delay_s, uint32_t expiry_s,
-                            uint64_t now_ms)
+uint64_t ending_will_delay_ms(uint32_t will_delay_s, uint32_t expiry_s)
 {
-    uint64_t delay_ms = (uint64_t)MIN(will_delay_s, expiry_s) * 1000;
-    return ended_ms > now_ms + delay_ms ? now_ms : ended_ms + delay_ms;
+    return (uint64_t)MIN(will_delay_s, expiry_s) * 1000;
+}
+
+// A wrong clock at any member can halt the record's age for good. So this node's own records also
+// age while its clock runs steadily, and their wills wait at most about twice their delay.
+uint64_t ending_latest_ms(const struct broker *broker, const struct session_record *record,
+                          uint64_t now_ms)
+{
+    const uint64_t offline_ms = record_age_offline_ms(broker->service, record);
+    const uint64_t latest_ms = now_ms > offline_ms ? now_ms - offline_ms : 1;
+    if (record->state == RECORD_CONNECTED || record->id.actor != service_actor(broker->service)) {
+        return latest_ms;
+    }
+    return MIN(latest_ms, broker_steady_since_ms(broker, record->ended_ms, now_ms));
 }
 
 static uint64_t will_due_ms(const struct device *device, uint64_t now_ms)
 {
-    return ending_will_due_ms(device->ended_ms, device->will_delay_s, device->expiry_s, now_ms);
+    const uint64_t steady_ms = broker_steady_since_ms(device->broker, device->ended_ms, now_ms);
+    return MIN(device->ended_ms, steady_ms) +
+           ending_will_delay_ms(device->will_delay_s, device->expiry_s);
 }
 
 static void give_up(struct device *device)
@@ -70,18 +83,45 @@ void ending_begin(struct device *device)
     delivery_end(device);
     session_close(device->session);
     device->session = session;
-    device->ended_ms = service_wall_ms(device_service(device));
+    device->ended_ms = broker_look_at_clock(device->broker);
     begin_write(device, device->ended_ms);
+}
+
+static bool is_deleted(const struct device *device, const struct session_record *record)
+{
+    for (const struct session_record *newer = records_next_held(device, NULL); newer != record;
+         newer = records_next_held(device, newer)) {
+        if (newer->state == RECORD_DELETED) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// The heir's record replaces its earlier record of that client id. After a partition, that can be
+// the session of another login.
+static bool may_inherit(const struct device *device)
+{
+    const struct service *service = device_service(device);
+    for (const struct session_record *record = records_next_held(device, NULL); record;
+         record = records_next_held(device, record)) {
+        if (record->id.actor == service_actor(service) &&
+            !login_may_take_over(&device->login, &record->login) &&
+            record_age_is_alive(service, record)) {
+            return false;
+        }
+    }
+    return version_vector_covers(&device->broker->resident.inherited, device->recovered);
 }
 
 static int adopt_record(struct device *device, const struct session_record *own, uint64_t now_ms)
 {
     device->records.connection = own->connection;
     device->connected_ms = own->connected_ms;
-    device->expiry_s = own->expiry_s;
+    device->expiry_s = is_deleted(device, own) ? 0 : own->expiry_s;
     device->will_events = own->will_events;
     device->will_delay_s = own->will_delay_s;
-    device->ended_ms = own->state == RECORD_CONNECTED ? now_ms : own->ended_ms;
+    device->ended_ms = ending_latest_ms(device->broker, own, now_ms);
     if (buffer_append(&device->will, own->will) || records_inherit_window(device, own) ||
         receipts_inherit(&device->publishing.receipts, own->receipts)) {
         return ERR_MEMORY;
@@ -91,13 +131,15 @@ static int adopt_record(struct device *device, const struct session_record *own,
 
 void ending_recover(struct device *device)
 {
-    const uint64_t now_ms = service_wall_ms(device_service(device));
+    const uint64_t now_ms = broker_look_at_clock(device->broker);
+    const bool is_own = device->recovered.actor == service_actor(device_service(device));
     const struct session_record *newest = records_next_held(device, NULL);
     while (newest && (newest->state == RECORD_DELETED ||
                       !login_may_take_over(&newest->login, &device->login))) {
         newest = records_next_held(device, newest);
     }
-    if (!newest || event_id_compare(newest->id, device->recovered) != 0) {
+    if (!newest || event_id_compare(newest->id, device->recovered) != 0 ||
+        !(is_own || may_inherit(device))) {
         device->state = DEVICE_DONE;
     } else if (adopt_record(device, newest, now_ms)) {
         give_up(device);
@@ -116,7 +158,7 @@ static void retry_write(struct device *device)
                    readiness_is_stopping(service));
     if (is_due && !service_is_full(service)) {
         device->is_will_sent = false;
-        begin_write(device, service_wall_ms(service));
+        begin_write(device, broker_look_at_clock(device->broker));
     } else if (readiness_is_stopping(service)) {
         give_up(device);
     } else {
@@ -139,7 +181,7 @@ void ending_advance(struct device *device)
         counter_add(&service_metrics(device_service(device))->mqtt_wills, device->is_will_sent);
         if (device->will_events > 0 && !device->is_will_sent) {
             broker_plan_recovery(device->broker,
-                                 will_due_ms(device, service_wall_ms(device_service(device))));
+                                 will_due_ms(device, broker_look_at_clock(device->broker)));
         }
         device->state = DEVICE_DONE;
     }

@@ -12,6 +12,7 @@
 enum {
     CASUAL_LIFE_MS = 60000, // of the last record, on which nothing depends
     RETRY_MS = 5000,
+    LOOK_MS = 20 * 60 * 1000, // the keeper believes a far jump of the clock after an hour
     PROGRESS_MS = 1000,
     PROGRESS_BYTES_PER_MS = 16,  // of one session
     PROGRESS_RECORDS_PER_MS = 2, // of one loop
@@ -38,7 +39,7 @@ void record_postpone(struct device *device)
 
 bool record_is_due(struct device *device, struct instant now)
 {
-    const struct records *records = &device->records;
+    struct records *records = &device->records;
     if (!records->is_kept || device->is_superseded || device->has_broken_filters) {
         return false;
     }
@@ -48,11 +49,16 @@ bool record_is_due(struct device *device, struct instant now)
     if (device->state != DEVICE_CONNECTED) {
         return false;
     }
+    if (service_wall_ms(device_service(device)) >= records->renew_ms) { // the clock may have jumped
+        records->renew_ms = UINT64_MAX;
+        records->due = now;
+    }
     if (instant_reached(records->due, now) && service_is_full(device_service(device))) {
         record_postpone(device);
     }
     if (!instant_reached(records->due, now)) {
-        device_wake_at(device, records->due);
+        device_wake_at(device,
+                       instant_earlier(records->due, instant_add(now, duration_ms(LOOK_MS))));
         return false;
     }
     return true;
@@ -111,6 +117,7 @@ void record_note_written(struct device *device, size_t length, struct instant no
 {
     struct records *records = &device->records;
     records->need = RECORD_UNCHANGED;
+    records->renew_ms = service_wall_ms(device_service(device)) + RENEWAL_MS;
     records->written_at = now;
     records->written_bytes = length;
     reader_quota_charge(device, length);

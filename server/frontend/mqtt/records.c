@@ -13,6 +13,7 @@
 #include "server/frontend/mqtt/record_writing.h"
 #include "server/frontend/mqtt/subscribing.h"
 #include "server/session/node_facts.h"
+#include "server/session/record_age.h"
 
 enum { READS_MAX = 4 };
 
@@ -169,7 +170,8 @@ bool records_take_item(struct device *device, struct session_item *item)
 static void note_lineage(struct device *device, const struct session_record *record)
 {
     struct records *records = &device->records;
-    records->keep_until_ms = MAX(records->keep_until_ms, record->keep_until_ms);
+    const uint64_t kept_until_ms = record_age_kept_until_ms(device_service(device), record);
+    records->keep_until_ms = MAX(records->keep_until_ms, kept_until_ms);
     if (login_may_take_over(&device->login, &record->login) &&
         event_id_compare(record->clean_start, records->clean_start) > 0) {
         records->clean_start = record->clean_start;

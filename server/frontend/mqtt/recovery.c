@@ -32,11 +32,24 @@ static bool has_device(const struct broker *broker, const struct session_key *ke
     return false;
 }
 
-// Whether the search is for this record. It plans another for a will that is due later.
+// An old disk gets the later records of its node from the members, so an id cannot tell the run.
+static bool is_of_this_loop(const struct broker *broker, const struct session_record *record)
+{
+    const uint32_t mark = (uint32_t)(record->nonce >> 32);
+    const bool is_of_this_run = mark - atomic_load(&broker->shared->first_mark) <
+                                atomic_load(&broker->shared->brokers_count);
+    return is_of_this_run ? mark == broker->mark : broker->recovery.takes_earlier_runs;
+}
+
+// Whether the search is for this record. It plans another for a will that is due later. A will of a
+// retired actor is wanted at once, and then waits in a record of this node.
 static bool is_wanted(struct broker *broker, const struct session_record *record)
 {
-    if (record->id.counter > broker->recovery.earlier_counter &&
-        record->nonce >> 32 != broker->mark) {
+    if (record->id.actor != service_actor(broker->service)) {
+        return version_vector_covers(&broker->resident.inherited, record->id) &&
+               (record->state == RECORD_CONNECTED || record->will_events > 0);
+    }
+    if (!is_of_this_loop(broker, record)) {
         return false;
     }
     if (record->state == RECORD_CONNECTED) {
@@ -45,13 +58,16 @@ static bool is_wanted(struct broker *broker, const struct session_record *record
     if (record->will_events == 0) {
         return false;
     }
-    uint64_t due_ms = ending_will_due_ms(record->ended_ms, record->will_delay_s, record->expiry_s,
-                                         broker->recovery.until_ms);
-    if (due_ms > broker->recovery.until_ms) {
+    const uint64_t now_ms = broker_look_at_clock(broker);
+    const uint64_t delay_ms = ending_will_delay_ms(record->will_delay_s, record->expiry_s);
+    const uint64_t due_ms = ending_latest_ms(broker, record, now_ms) + delay_ms;
+    if (due_ms > now_ms) {
         broker_plan_recovery(broker, due_ms);
         return false;
     }
-    return due_ms >= broker->recovery.from_ms;
+    // Unlike `due_ms`, this bound stays the same from one search to the next.
+    return broker_steady_since_ms(broker, record->ended_ms, now_ms) + delay_ms >=
+           broker->recovery.from_ms;
 }
 
 // ERR_MEMORY.
@@ -101,23 +117,29 @@ void recovery_take_item(struct broker *broker, struct session_item *item)
 static void begin_search(struct broker *broker)
 {
     const struct service *service = broker->service;
-    const uint64_t now_ms = service_wall_ms(service);
-    const uint64_t next_ms =
-        now_ms < broker->recovery.planned_ms ? RECOVER_ALL : broker->recovery.next_ms;
-    broker->recovery.planned_ms = now_ms;
+    const uint64_t now_ms = broker_look_at_clock(broker);
+    const uint64_t next_ms = broker->recovery.next_ms;
     if (next_ms > now_ms) {
         int64_t wait_ms = (int64_t)MIN(next_ms - now_ms, LOOK_MS_MAX);
         (void)broker_is_time(broker, instant_add(service_now(service), duration_ms(wait_ms)));
         return;
     }
-    char pattern[SESSION_NAME_BYTES_MAX];
-    snprintf(pattern, sizeof pattern, SESSIONS_PREFIX "*/%u", service_actor(service));
+    if (!service_has_heard_members(service)) { // the node may still fetch records of its own
+        broker_postpone(broker, &broker->recovery.at, PAUSE_MS);
+        return;
+    }
+    broker->recovery.next_ms = UINT64_MAX;
+    if (!service_has_mqtt(service)) {
+        return;
+    }
+    char pattern[SESSION_NAME_BYTES_MAX] = SESSIONS_PREFIX "**";
+    if (next_ms != RECOVER_ALL || broker->resident.inherited.count == 0) {
+        snprintf(pattern, sizeof pattern, SESSIONS_PREFIX "*/%u", service_actor(service));
+    }
     struct request request = broker_subscribe_to(broker, bytes_of_text(pattern));
     request.subscribe.end = END_NOW;
     request.subscribe.is_latest = true;
     broker->recovery.from_ms = next_ms;
-    broker->recovery.until_ms = now_ms;
-    broker->recovery.next_ms = UINT64_MAX;
     broker->recovery.records_count = 0;
     if (mqtt_reader_open(&broker->recovery.reader, broker->session, &request) != 0) {
         fail_search(broker);

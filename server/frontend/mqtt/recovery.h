@@ -1,5 +1,5 @@
-// Finds the work that waits only in this node's records: the connections that a crash has left
-// open, and the wills that are due. It makes a device for each of them, which ends the session.
+// Finds the work that waits only in records: the connections that a crash or a retired node has
+// left open, and the wills that are due. It makes a device for each, which ends the connection.
 #pragma once
 
 #include "server/frontend/mqtt/broker.h"

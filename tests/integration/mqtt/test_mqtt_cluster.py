@@ -3,11 +3,13 @@
 
 import contextlib
 import itertools
+import shutil
 
 from devices import meet, payloads, pending, receive_pending, retained, stored
-from harness.cluster import Cluster
+from harness.backups import run_restore
+from harness.cluster import Cluster, Member
 from harness.mqtt import Message, Mqtt, persistent
-from harness.weir_test import expect, expect_equal, main, test, wait_until
+from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 
 TAKEN_OVER = 0x8E
 DISCONNECTED = (AssertionError, EOFError, ConnectionError)  # with DISCONNECT, or without
@@ -180,6 +182,52 @@ def a_node_that_returns_publishes_only_the_wills_of_devices_that_have_not(folder
         lost.move(other)
         expect_online([moved, lost], nodes, [])
         expect_equal(stored(other, "/status/lost"), ["online", "offline", "online"])
+
+
+def expect_will(node, device):
+    expected = ["online", "offline"]
+    wait_until(lambda: stored(node, f"/{device.topic}") == expected, "the will is published", 30)
+
+
+@test
+def the_wills_of_a_retired_node_are_published_even_by_a_member_without_mqtt(folder):
+    with Cluster(folder, 2) as cluster:
+        survivor, lost = cluster.running()
+        survivor.env = {"WEIR_MQTT": "off"}
+        wait_until(survivor.restart().may_produce, "the node is back", 30)
+        device = Device(lost, "device")
+        meet(survivor, lost)
+        lost.kill()
+        survivor.weir("cluster", "retire", "2", "--force", "--yes", seconds=60)
+        expect_will(survivor, device)
+
+
+@test
+def a_node_with_an_old_disk_publishes_the_wills_that_it_fetches(folder):
+    with Cluster(folder, 2) as cluster:
+        other, reverted = cluster.running()
+        reverted.freeze()
+        shutil.copytree(reverted.data, f"{folder}/old", ignore=shutil.ignore_patterns("socket"))
+        reverted.thaw()
+        device = Device(reverted, "device")
+        meet(other, reverted)
+        reverted.kill()
+        shutil.rmtree(reverted.data)
+        shutil.move(f"{folder}/old", reverted.data)
+        reverted.start()
+        expect_will(other, device)
+
+
+@test
+def a_restored_node_publishes_the_wills_of_the_backup(folder):
+    server, location = Server(folder), f"{folder}/backup"
+    device = Device(server, "device")
+    server.weir("backup", location)
+    node = Member(f"{folder}/restored")
+    run_restore(location, node.data)
+    wait_until(node.start().may_produce, "a cluster is founded")
+    expect_will(node, device)
+    expect("connected" not in node.weir("mqtt", "sessions").stdout, "it counts as connected")
 
 
 @test

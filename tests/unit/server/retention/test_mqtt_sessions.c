@@ -179,13 +179,14 @@ START_TEST(the_end_of_an_abandoned_connection_does_not_hide_its_successor)
 }
 END_TEST
 
-START_TEST(an_expiry_goes_by_the_clock_of_the_writer)
+START_TEST(a_fast_clock_ends_no_session_early)
 {
     keeper_cluster_open(2);
-    cluster.nodes[1].clock_ahead_ms -= HOUR_MS;
+    store_record(0, "door", ended_at(0, 20));
+    cluster.nodes[0].clock_ahead_ms += HOUR_MS;
     cluster_pass_ms(&cluster, 5000);
-    store_record(1, "door", ended_at(1, 20));
-    ck_assert_uint_eq(list_at(0), 1);
+    store_record(1, "gate", ended_at(1, 20));
+    ck_assert(list_at(0) == 2 && list_at(1) == 2);
     cluster_pass_ms(&cluster, 25000);
     ck_assert_uint_eq(list_at(0), 0);
     keeper_cluster_close();
@@ -358,7 +359,7 @@ int main(void)
     Suite *suite = suite_create("mqtt_sessions");
     suite_add(suite, a_session_is_listed_until_it_expires);
     suite_add(suite, the_end_of_an_abandoned_connection_does_not_hide_its_successor);
-    suite_add(suite, an_expiry_goes_by_the_clock_of_the_writer);
+    suite_add(suite, a_fast_clock_ends_no_session_early);
     suite_add(suite, pages_have_each_session_once);
     suite_add(suite, a_record_that_is_replaced_during_the_list_keeps_its_session_in_it);
     suite_add(suite, a_deletion_reaches_all_nodes_and_leaves_other_sessions);
