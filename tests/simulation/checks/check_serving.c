@@ -98,10 +98,9 @@ static const char *find_unrest(struct device *device, struct reason *why_out)
     const struct device_book *book = device_book_of(device);
     const struct device_connection *connection = device->connection;
     if (device->stays_away) {
-        bool is_retired = history_strand(&book->world->history, device->will_actor)->is_retired;
         (void)reason_set(why_out, 0, "the will of device %u, message %u, is not published",
                          device->index, device->due_will);
-        return device->due_will != NO_MESSAGE && !device->is_guest && !is_retired &&
+        return device->due_will != NO_MESSAGE && !device->is_guest &&
                        book->messages[device->due_will].stored_count == 0
                    ? "will"
                    : NULL;

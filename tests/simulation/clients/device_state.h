@@ -63,7 +63,6 @@ struct device {
     unsigned machine;                     // of its last CONNECT
     bool stays_away;                      // until the devices start again
     uint32_t due_will;                    // of its last connection, which it has not ended itself
-    uint16_t will_actor;                  // of that connection's node
     struct flight flights[FLIGHTS_MAX];
     unsigned flights_count;
     struct session_view view;

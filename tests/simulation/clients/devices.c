@@ -257,7 +257,6 @@ static void take_connack(struct device *device, const struct control_packet *pac
         !device->view.has_strayed ||
         health_are_all_sound(device->all->world, device->machine, device_now_ns(device));
     device->due_will = is_judged ? connection->will : NO_MESSAGE;
-    device->will_actor = device->all->world->machines[device->machine]->identity.actor;
     for (unsigned i = 0; i < device->flights_count; i++) {
         send_flight(device, &device->flights[i], true);
     }

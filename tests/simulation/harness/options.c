@@ -529,6 +529,7 @@ static void choose_devices(struct options *options, uint64_t seed, unsigned node
     };
     choose_faults(options, &random);
     options->old_disks = options->cloned_disks = options->poison = false;
+    options->wrong_clock = !options->clock_jumps && has_drawn(options, 0xc10c, 40);
     choose_upkeep(options);
     options->device_think_ms = 100 + (unsigned)random_below(&random, 300);
     options->producers = chance(&random, 30);

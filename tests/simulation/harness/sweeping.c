@@ -10,6 +10,8 @@
 #include "tests/simulation/checks/checks.h"
 #include "tests/simulation/harness/machine.h"
 
+#define YEAR_MS ((uint64_t)365 * 24 * 3600 * 1000)
+
 enum { STEP_NS_MAX = 3000000, IDLE_MS = 500, CENSUS_MS = 1000 };
 
 static void step_soon(struct machine *machine)
@@ -116,6 +118,18 @@ static bool has_other_fast_clock(const struct machine *machine)
     return false;
 }
 
+// After a restart without a member, the log's own timestamps can confirm a far jump. The records of
+// sessions then expire like all other events, so the devices' checks have no meaning any more.
+static void end_run_if_sessions_expire(struct machine *machine)
+{
+    struct world *world = machine->world;
+    const uint64_t true_ms = world_true_ms(world, world->schedule.now);
+    if (world->options.devices && machine->life != machine->sweeping.ahead_life &&
+        machine->node->guarded_clock.wall_ms > true_ms + YEAR_MS) {
+        exception_end_run(world, EXCEPTION_CLOCK_AHEAD);
+    }
+}
+
 // With one fast clock, a single link since the start is enough. Two fast clocks confirm each other.
 static void look_at_clock(struct machine *machine)
 {
@@ -127,6 +141,7 @@ static void look_at_clock(struct machine *machine)
         sweeping->has_met_right_clock = true;
     } else if (sweeping->ahead_ms > 0) {
         sweeping->unconfirmed_ns = machine->world->schedule.now.ns;
+        end_run_if_sessions_expire(machine);
     }
 }
 
