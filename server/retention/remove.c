@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/model/events/slice.h"
 #include "proto/model/subscriptions/subscription_event.h"
 #include "server/retention/behind_seals.h"
 #include "server/retention/counted_events.h"
@@ -359,6 +358,17 @@ static void timer_found(struct retention_read *reading)
     write_removal(removing);
 }
 
+static void copy_found(struct retention_read *reading)
+{
+    struct removing *removing = container_of(reading, struct removing, reading);
+    if (retained_removal_of_event(&removing->retained, removing->retention, &removing->removal,
+                                  &reading->read)) {
+        refuse_without_memory(removing);
+    } else if (reading->read.result == STORE_NOT_FOUND || may_go_on(removing)) {
+        write_removal(removing);
+    }
+}
+
 static void event_found(struct retention_read *reading)
 {
     assert(reading->read.kind == READ_EVENT);
@@ -372,22 +382,19 @@ static void event_found(struct retention_read *reading)
         return;
     }
     struct event_id id = reading->read.event.id;
-    struct bytes rest = block_bytes(reading->read.block);
-    struct slice slice;
-    struct event event;
+    const struct event event = retention_found_event(&reading->read);
     struct reason why_not;
-    int err = slice_next(&rest, &slice);
-    assert(err == 0);
-    event_next_trusted(&slice.events, &event);
     removing->call->reply.removed.count =
         (struct removal_count){.events = 1, .bytes = event.encoded.length};
     if (set_name(removing, event.name) ||
         counted_events_describe_one(&removing->counted, id, &removing->removal) ||
-        retained_removal_of_event(&removing->retained, removing->retention, &event, id) ||
         behind_seals_add_earlier_ids(&removing->behind_seals, removing->retention, &event)) {
         refuse_without_memory(removing);
     } else if (removal_names_check(&removing->removal.names, &why_not)) {
         refuse_request(removing, WIRE_INVALID_ARGUMENT, why_not.text);
+    } else if (retained_removal_seeks_copy(&event, &reading->read)) {
+        reading->done = copy_found;
+        retention_read_step(removing->retention, reading);
     } else {
         write_removal(removing);
     }

@@ -54,17 +54,37 @@ static bool is_retained(const struct event *event)
     return false;
 }
 
-int retained_removal_of_event(struct position *copies, const struct retention *retention,
-                              const struct event *event, struct event_id id)
+bool retained_removal_seeks_copy(const struct event *event, struct read *read)
 {
-    if (id.actor >= SERIES_ACTOR_MIN || !is_retained(event)) {
-        return 0;
+    if (read->event.id.actor >= SERIES_ACTOR_MIN || !is_retained(event)) {
+        return false;
+    }
+    read->event.id.counter++;
+    return true;
+}
+
+static bool has_found_copy(const struct read *read, struct bytes original_name)
+{
+    if (read->result != 0) {
+        return false;
+    }
+    const struct bytes name = retention_found_event(read).name;
+    return namespace_is_retained(name) &&
+           bytes_equal(namespace_without_retained(name), original_name);
+}
+
+// Any producer can set the attribute, so only the copy proves that the event was the topic's value.
+// A copy that was trimmed took the older values along, but its bytes must still be erased.
+int retained_removal_of_event(struct position *copies, const struct retention *retention,
+                              const struct removal *original, const struct read *read)
+{
+    if (!has_found_copy(read, original->names.text)) {
+        return retained_removal_of_position(copies, retention, &original->position);
     }
     struct version_vector held = {0};
     int err = retention_find_held(retention, &held);
-    id.counter++;
     if (err == 0) {
-        err = mqtt_folders_add_older(&copies->vector, &held, id);
+        err = mqtt_folders_add_older(&copies->vector, &held, read->event.id);
     }
     version_vector_deinit(&held);
     return err;

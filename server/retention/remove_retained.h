@@ -4,6 +4,8 @@
 
 #include "server/retention/event_writer.h"
 
+struct event;
+struct read;
 struct retention;
 
 // Sets `copies` to the position of the copies of the events in `originals`. That position must not
@@ -11,9 +13,12 @@ struct retention;
 int retained_removal_of_position(struct position *copies, const struct retention *retention,
                                  const struct position *originals) MUST_CHECK;
 
-// The same for one event. If it is retained, the older values of its topic go too. ERR_MEMORY.
+// Returns whether the event that the READ_EVENT has found may have a copy, and aims the read at it.
+bool retained_removal_seeks_copy(const struct event *event, struct read *read);
+
+// Takes the result of that read. If the event has a copy, older values go too. ERR_MEMORY.
 int retained_removal_of_event(struct position *copies, const struct retention *retention,
-                              const struct event *event, struct event_id id) MUST_CHECK;
+                              const struct removal *original, const struct read *read) MUST_CHECK;
 
 // Adds the removals to the writer, unless there can be no copies. `behind_seals` is that of the
 // originals, and has their name. ERR_MEMORY.

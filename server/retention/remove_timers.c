@@ -4,7 +4,6 @@
 #include "server/retention/remove_timers.h"
 
 #include "proto/model/cluster/format.h"
-#include "proto/model/events/slice.h"
 #include "server/retention/retention_state.h"
 
 enum { STEP_TIMERS = 4096, STEP_BYTES = 256 * KIB };
@@ -144,16 +143,6 @@ bool timers_removal_take_check(struct timers_removal *timers, const struct read 
     return is_first && timers->check == CHECK_WAITS;
 }
 
-static bool is_set_record(struct bytes slices)
-{
-    struct slice slice;
-    struct event event;
-    int err = slice_next(&slices, &slice);
-    assert(err == 0);
-    event_next_trusted(&slice.events, &event);
-    return namespace_is_timer(event.name);
-}
-
 // The sweep may have dropped the SET of a cancelled timer, while its bytes are still in the files.
 bool timers_removal_seeks_one(struct timers_removal *timers, const struct retention *retention,
                               struct read *read)
@@ -164,7 +153,7 @@ bool timers_removal_seeks_one(struct timers_removal *timers, const struct retent
     if (retention->is_over || id.actor < SERIES_ACTOR_MIN) {
         return false;
     }
-    timers->has_set = read->result == 0 && is_set_record(block_bytes(read->block));
+    timers->has_set = read->result == 0 && namespace_is_timer(retention_found_event(read).name);
     bool may_be_swept = read->result == STORE_NOT_FOUND && store_has_timers(service->node->store);
     if (!timers->has_set && !may_be_swept) {
         return false;

@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 
+#include "proto/model/events/slice.h"
 #include "proto/model/numbered/timer.h"
 #include "replication/fitness.h"
 #include "server/retention/retention_state.h"
@@ -12,6 +13,18 @@ void retention_read_step(struct retention *retention, struct retention_read *rea
     block_unref(read->read.block);
     read->read.block = NULL;
     service_read(retention->service, &read->read, READ_OF_RETENTION);
+}
+
+struct event retention_found_event(const struct read *read)
+{
+    assert(read->kind == READ_EVENT && read->result == 0);
+    struct bytes rest = block_bytes(read->block);
+    struct slice slice;
+    struct event event;
+    int err = slice_next(&rest, &slice);
+    assert(err == 0);
+    event_next_trusted(&slice.events, &event);
+    return event;
 }
 
 enum wire_error retention_check_node(const struct retention *retention, struct reason *why_not)

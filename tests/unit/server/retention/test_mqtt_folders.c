@@ -303,6 +303,44 @@ START_TEST(an_event_takes_its_copy_and_older_values_but_no_newer_one)
 }
 END_TEST
 
+// The event is followed by nothing, by an ordinary event, or by a message with a copy.
+START_TEST(an_event_that_only_claims_to_be_retained_takes_no_value)
+{
+    keeper_cluster_open(2);
+    for (unsigned follower = 0; follower < 3; follower++) {
+        const struct event_id value = retain(1, "a/b", "real", 0);
+        add("/a/b", "claimed", 0);
+        if (follower > 0) {
+            add("/a/c", "next", 0);
+        }
+        if (follower > 1) {
+            add(RETAINED_PREFIX "a/c", "next", 0);
+        }
+        remove_event(follower % 2, submit(0));
+        cluster_pass_ms(&cluster, 3 * SETTLE_MS);
+        check_value(0, COPY, value);
+        check_value(1, COPY, value);
+    }
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(an_event_whose_copy_was_trimmed_leaves_the_newer_value)
+{
+    keeper_cluster_open(2);
+    const struct event_id older = retain(0, "a/b", "older", 0);
+    const struct event_id newer = retain(1, "a/b", "newer", 0);
+    cluster_pass_ms(&cluster, 3 * SETTLE_MS);
+    check_value(0, COPY, newer);
+    remove_event(0, older);
+    ck_assert_uint_eq(count_of(1, "/a/b"), 1);
+    check_value(1, COPY, newer);
+    remove_event(0, newer);
+    ck_assert_uint_eq(count_of(0, COPY) + count_of(1, COPY), 0);
+    keeper_cluster_close();
+}
+END_TEST
+
 static void remove_with(struct request_remove remove)
 {
     ck_assert_uint_eq(ask(0, (struct request){.kind = REQUEST_REMOVE, .remove = remove}).error, 0);
@@ -362,6 +400,8 @@ int main(void)
     suite_add(suite, an_expiry_takes_older_events_that_nobody_has_trimmed);
     suite_add(suite, the_removals_of_ended_names_go_too);
     suite_add(suite, an_event_takes_its_copy_and_older_values_but_no_newer_one);
+    suite_add(suite, an_event_that_only_claims_to_be_retained_takes_no_value);
+    suite_add(suite, an_event_whose_copy_was_trimmed_leaves_the_newer_value);
     suite_add(suite, a_namespace_or_tree_takes_copies_whose_originals_are_gone);
     suite_add(suite, a_bound_takes_a_copy_only_with_its_original);
     return check_main(suite);
