@@ -51,6 +51,7 @@ struct search {
     bool are_seals_spreading;
     bool skips_trims;
     bool skips_transient;
+    bool skips_retained; // a follower of these copies needs only the current values
     bool has_holes;      // the report includes holes whose removals have not arrived
     bool has_new_losses; // the reader has not accounted for all ranges that were given up
     uint64_t lowest;     // serial of the oldest removal that was found
@@ -303,6 +304,7 @@ static int search_removal(void *context, const struct pending_removal *found)
     if (removal->is_behind_seals || !is_new(search, found->serial, found->id) ||
         (search->skips_trims && removal->trimmed.length > 0) ||
         (search->skips_transient && removal->is_transient) ||
+        (search->skips_retained && namespace_is_retained(removal->names.text)) ||
         !names_may_overlap(search->filter, found) ||
         position_reach(search, &removal->position) == REACH_NONE) {
         return 0;
@@ -671,6 +673,7 @@ static int check_serials(struct store *store, struct read *read, uint64_t after,
         .began = read->view.began_serial,
         .report = report,
         .skips_transient = read->view.skips_transient,
+        .skips_retained = read->view.skips_transient && read->kind != READ_LATEST,
     };
     report_clear(report);
     int result = search_all(&search, store, read);

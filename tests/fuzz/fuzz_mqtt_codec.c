@@ -103,7 +103,7 @@ static void try_entries(const struct bytes *texts, size_t count, enum topic_fold
     for (size_t i = 0; i < count; i++) {
         struct event_message message;
         buffer_clear(&name);
-        err = buffer_append(&name, bytes_of_text(folder == TOPICS_LIVE ? "/" : RETAINED_PREFIX));
+        err = buffer_append(&name, bytes_of_text(folder == TOPICS_ALL ? "/" : RETAINED_PREFIX));
         err = err ? err : buffer_append(&name, texts[i]);
         assert(err == 0);
         for (size_t at = 0; at < name.length; at++) {
@@ -132,7 +132,7 @@ static void try_filters(const struct packet *packet)
         count += topic_filter_check(texts[count], NULL, &refusal) == 0;
     }
     assert(rest.length == 0);
-    try_entries(texts, count, TOPICS_LIVE);
+    try_entries(texts, count, TOPICS_ALL);
     try_entries(texts, count, TOPICS_RETAINED);
     free(texts);
 }

@@ -38,6 +38,7 @@ static void find_wanted_values(struct device *device)
     }
 }
 
+// These events may hold newer values than the messages that the tail still brings.
 static void note_delivered(struct device *device, const struct version_vector *events)
 {
     uint64_t highest = version_vector_highest(events);
@@ -48,17 +49,9 @@ static void note_delivered(struct device *device, const struct version_vector *e
 
 int delivery_begin(struct device *device)
 {
-    note_delivered(device, &device->filters.cursor);
-    for (const struct mqtt_filter *filter = filter_set_next(&device->filters, NULL); filter;
-         filter = filter_set_next(&device->filters, filter)) {
-        note_delivered(device, &filter->start);
-    }
     find_wanted_values(device);
     device->delivery.needs_tail = true;
-    int err = broker_copy_end(device->broker, &device->delivery.offline);
-    // The message that has replaced a queued value may have expired, so that value is checked too.
-    note_delivered(device, &device->delivery.offline);
-    return err;
+    return broker_copy_end(device->broker, &device->delivery.offline);
 }
 
 void delivery_end(struct device *device)
@@ -103,14 +96,16 @@ static int open_tail(struct device *device)
         return ERR_MEMORY;
     }
     size_t count = 0;
+    note_delivered(device, &set->cursor);
     for (const struct mqtt_filter *filter = filter_set_next(set, NULL); filter;
          filter = filter_set_next(set, filter)) {
         texts[count++] = mqtt_filter_text(filter);
+        note_delivered(device, &filter->start);
     }
     __attribute__((cleanup(topic_entries_deinit))) struct topic_entries entries = {0};
     __attribute__((cleanup(buffer_deinit))) struct buffer cursor = {0};
     int err =
-        topic_entries_init(&entries, texts, count, session_rights(device->session), TOPICS_LIVE);
+        topic_entries_init(&entries, texts, count, session_rights(device->session), TOPICS_ALL);
     free(texts);
     if (err || entries.count == 0) {
         return err;
@@ -221,7 +216,8 @@ static bool send_live(struct device *device, const struct mqtt_event *read, uint
 {
     const struct filter_set *set = &device->filters;
     struct mqtt_sending sending;
-    if (!sending_begin(&sending, device, &device->delivery.tail, read)) {
+    if (!sending_begin(&sending, device, &device->delivery.tail, read) ||
+        (sending_is_copy(&sending) && retained_has_original(device, read->id))) {
         return true;
     }
     struct bytes topic = sending.message.topic;
@@ -238,6 +234,10 @@ static bool send_live(struct device *device, const struct mqtt_event *read, uint
         if (is_passed && sending.message.is_retained && device->delivery.has_late_starts) {
             retained_note_message(device, &sending, false);
         }
+        return true;
+    }
+    if (sending_is_copy(&sending)) {
+        retained_note_message(device, &sending, false);
         return true;
     }
     bool was_offline =

@@ -63,7 +63,8 @@ struct delivery {
     struct hash_table doubted; // the client may have an outdated value of these topics
     size_t doubted_bytes;
     struct instant check_at;
-    uint64_t newest_counter; // no retained value that the client has is newer
+    uint64_t newest_counter;         // no retained value that the client has is newer
+    struct version_vector originals; // each actor's last retained message from the tail
 };
 
 // The session's records (records.h).

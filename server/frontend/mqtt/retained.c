@@ -2,6 +2,9 @@
 // the newest. So a topic is doubted when one of its retained messages may have come after a newer
 // one, or was skipped. The doubted topics are read together, and a current value is sent unless it
 // was the last one sent, or the tail will still bring it.
+//
+// A message can expire before the tail gets to it, but its copy stays. So the tail also reads the
+// copies, and a copy that comes without its original counts as a skipped message.
 
 #include "server/frontend/mqtt/retained.h"
 
@@ -9,6 +12,7 @@
 #include <sys/param.h>
 
 #include "proto/base/hash.h"
+#include "proto/model/subscriptions/subscription_event.h"
 #include "server/frontend/mqtt/record_writing.h"
 #include "server/frontend/mqtt/topic_filter.h"
 #include "server/session/access/access.h"
@@ -43,6 +47,7 @@ void retained_deinit(struct device *device)
     version_vector_deinit(&device->delivery.retained_passed);
     version_vector_deinit(&device->delivery.retained_end);
     drop_doubts(&device->delivery);
+    version_vector_deinit(&device->delivery.originals);
 }
 
 bool retained_holds_tail(const struct device *device)
@@ -92,13 +97,37 @@ static struct doubt *add_doubt(struct device *device, struct bytes topic)
     return doubt;
 }
 
+// A message that was stored again has a new id, so it can be older than its topic's value.
+static bool is_stored_again(const struct mqtt_sending *sending)
+{
+    struct bytes rest = sending->read.event.attributes;
+    struct attribute attribute;
+    size_t left = 0;
+    bool has_others = !sending->message.is_plain && attributes_begin(&rest, &left) == 0;
+    for (; has_others && left > 0 && attributes_next(&rest, &attribute) == 0; left--) {
+        if (bytes_equal(attribute.key, bytes_of_text(PARKED_WAS)) && !attribute.value_is_text) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool retained_has_original(const struct device *device, struct event_id copy)
+{
+    return version_vector_get(&device->delivery.originals, copy.actor) + 1 == copy.counter;
+}
+
 void retained_note_message(struct device *device, const struct mqtt_sending *sending, bool is_sent)
 {
     struct delivery *delivery = &device->delivery;
     const struct event_id id = sending->read.id;
+    bool is_original = !sending_is_copy(sending) && !is_stored_again(sending);
+    if (is_original && version_vector_set(&delivery->originals, id.actor, id.counter)) {
+        device_close_for_memory(device);
+    }
     struct doubt *doubt =
         delivery->doubted.count > 0 ? find_doubt(device, sending->message.topic) : NULL;
-    if (!doubt && (!is_sent || id.counter <= delivery->newest_counter)) {
+    if (!doubt && (!is_sent || !is_original || id.counter <= delivery->newest_counter)) {
         doubt = add_doubt(device, sending->message.topic);
     }
     if (doubt && is_sent) {

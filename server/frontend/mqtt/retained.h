@@ -12,7 +12,11 @@ bool retained_holds_tail(const struct device *device);
 // Begins the next read, if one is due.
 void retained_open(struct device *device);
 
-// Notes a message with the retain flag from the tail, which was sent or was skipped for its age.
+// Whether the message of this retained copy was noted, so that the copy tells nothing new.
+bool retained_has_original(const struct device *device, struct event_id copy);
+
+// Notes a message with the retain flag from the tail, which was sent or was skipped for its age. A
+// copy without its original is noted as skipped.
 void retained_note_message(struct device *device, const struct mqtt_sending *sending, bool is_sent);
 
 // Takes an event of the read. Returns false if it must wait.

@@ -24,6 +24,11 @@ bool sending_begin(struct mqtt_sending *sending, struct device *device,
 void sending_add_filter(struct mqtt_sending *sending, struct device *device,
                         const struct mqtt_filter *filter);
 
+static inline bool sending_is_copy(const struct mqtt_sending *sending)
+{
+    return sending->message.is_retained && namespace_is_retained(sending->read.event.name);
+}
+
 static inline uint8_t sending_qos(const struct mqtt_sending *sending)
 {
     return sending->message.qos > 0 && (sending->options & FILTER_QOS_1) ? 1 : 0;

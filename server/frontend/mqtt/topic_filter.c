@@ -5,10 +5,14 @@
 // items and folders one level down, for as long as the entries suffice: first those that exceed
 // the rights, and then the widest. A group of one item stands for that item. Splitting for the
 // rights always fits, because each resulting group has all the items of at least one right.
+//
+// Messages and their retained copies share the entries. The copies are widened first, because a
+// wide entry for them takes in no messages without the retain flag.
 
 #include "server/frontend/mqtt/topic_filter.h"
 
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/model/access/rights.h"
 #include "server/frontend/mqtt/field.h"
@@ -17,7 +21,9 @@
 // Of a pattern without its prefix. Live topics get no more than retained ones.
 enum { PATTERN_ROOM = PATTERN_BYTES_MAX - (sizeof RETAINED_PREFIX - 1) };
 
-static_assert((int)RIGHTS_ENTRIES_MAX <= (int)PATTERNS_TOTAL_MAX, "each right can have an entry");
+enum { COPY_ENTRIES_MIN = 8 }; // the messages leave so many entries
+
+static_assert(2 * RIGHTS_ENTRIES_MAX <= PATTERNS_TOTAL_MAX, "each right can have two entries");
 
 bool topic_filter_has_wildcard(struct bytes filter)
 {
@@ -241,14 +247,14 @@ static bool splits_before(const struct item_group *a, const struct item_group *b
 }
 
 // Splits groups[0], and then its parts. Returns the number of groups.
-static size_t split_groups(struct item_group groups[PATTERNS_TOTAL_MAX],
+static size_t split_groups(struct item_group *groups, size_t count_max,
                            const struct rights_list *readable)
 {
     size_t count = 1;
     for (;;) {
         struct item_group *best = NULL;
         for (struct item_group *group = groups; group < groups + count; group++) {
-            bool fits = group->parts > 0 && count - 1 + group->parts <= PATTERNS_TOTAL_MAX;
+            bool fits = group->parts > 0 && count - 1 + group->parts <= count_max;
             assert(fits || !group->exceeds_rights);
             best = fits && (!best || splits_before(group, best)) ? group : best;
         }
@@ -318,19 +324,29 @@ static int add_entry(struct topic_entries *entries, struct bytes prefix,
     return 0;
 }
 
+static int add_folder(struct topic_entries *entries, const char *prefix, struct item_group whole,
+                      const struct rights_list *readable, size_t spared_count)
+{
+    struct item_group groups[PATTERNS_TOTAL_MAX];
+    groups[0] = whole;
+    size_t count =
+        split_groups(groups, PATTERNS_TOTAL_MAX - entries->count - spared_count, readable);
+    int err = 0;
+    for (size_t i = 0; i < count && err == 0; i++) {
+        err = add_entry(entries, bytes_of_text(prefix), &groups[i]);
+    }
+    return err;
+}
+
 static int add_entries(struct topic_entries *entries, const struct bytes *items, size_t count,
                        const struct rights_list *readable, enum topic_folder folder)
 {
-    struct bytes prefix = bytes_of_text(folder == TOPICS_RETAINED ? RETAINED_PREFIX : "/");
-    struct item_group groups[PATTERNS_TOTAL_MAX];
-    groups[0] = group_of(items, count, readable);
-    size_t groups_count = split_groups(groups, readable);
-    for (size_t i = 0; i < groups_count; i++) {
-        int err = add_entry(entries, prefix, &groups[i]);
-        if (err) {
-            topic_entries_deinit(entries);
-            return err;
-        }
+    const struct item_group whole = group_of(items, count, readable);
+    size_t spared_count = MAX(readable ? readable->count : 0, COPY_ENTRIES_MIN);
+    if ((folder == TOPICS_ALL && add_folder(entries, "/", whole, readable, spared_count)) ||
+        add_folder(entries, RETAINED_PREFIX, whole, readable, 0)) {
+        topic_entries_deinit(entries);
+        return ERR_MEMORY;
     }
     const uint8_t *at = entries->texts.data;
     for (uint32_t i = 0; i < entries->count; i++) {

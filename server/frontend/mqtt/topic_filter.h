@@ -26,10 +26,13 @@ struct topic_entries {
     struct buffer texts;
 };
 
-enum topic_folder { TOPICS_LIVE, TOPICS_RETAINED };
+enum topic_folder {
+    TOPICS_ALL,      // the messages and their retained copies
+    TOPICS_RETAINED, // only the copies
+};
 
 // Makes entries that stay within the rights, and match at least the readable namespaces of these
-// checked filters, or of their retained copies. Too many filters are widened to their common
+// checked filters in that folder. Too many filters are widened to their common
 // folders. A count of 0 means that they match nothing. ERR_MEMORY.
 int topic_entries_init(struct topic_entries *entries, const struct bytes *filters, size_t count,
                        const struct rights *rights, enum topic_folder folder) MUST_CHECK;

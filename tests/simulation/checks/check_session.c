@@ -239,17 +239,6 @@ static bool find_missing(struct session_view *view, struct reason *why_out)
     return false;
 }
 
-// A subscriber learns of a new value only from its message, which may be of QoS 0.
-static bool has_expired_unseen(struct session_view *view, uint32_t number)
-{
-    const struct device_book *book = view->book;
-    if (number == NO_MESSAGE || receipt_of(view, number)->connection == view->connection) {
-        return false;
-    }
-    struct event_id id = book->stored[book->messages[number].last_stored].id;
-    return history_find(&book->world->history, id)->removed_ns > 0;
-}
-
 // A value that came on an earlier connection proves nothing, because its successor may have been
 // lost with that connection.
 static bool find_stale_value(struct session_view *view, struct reason *why_out)
@@ -264,9 +253,7 @@ static bool find_stale_value(struct session_view *view, struct reason *why_out)
     for (uint8_t topic = 0; topic < TOPICS_COUNT; topic++) {
         uint32_t value = view->has_values >> topic & 1 ? view->values[topic] : NO_MESSAGE;
         uint32_t newest = topics >> topic & 1 ? device_book_newest(view->book, topic) : value;
-        if (value != newest && has_expired_unseen(view, newest)) {
-            exception_note(view->book->world, EXCEPTION_VALUE_EXPIRED);
-        } else if (value != newest) {
+        if (value != newest) {
             (void)reason_set(why_out, 0,
                              "device %u at m%u has message %d as the value of %s, but message %d "
                              "is the newest (-1: none)",

@@ -29,7 +29,6 @@ enum exception {
     EXCEPTION_TAG_LOST,
     EXCEPTION_TAG_AT_NEWCOMER,
     EXCEPTION_RECEIPT_UNKNOWN,
-    EXCEPTION_VALUE_EXPIRED,
     // Needless notices to readers. If several explain a notice, the earlier ones are counted.
     EXCEPTION_NOTICE_POLICY,
     EXCEPTION_NOTICE_RM_BOUND,

@@ -49,7 +49,7 @@ static bool has_entry(const struct topic_entries *entries, const char *text, boo
 // Takes the filters that were added.
 static void make_entries(struct topic_entries *entries, const struct rights *rights)
 {
-    ck_assert_int_eq(topic_entries_init(entries, filters, filters_count, rights, TOPICS_LIVE), 0);
+    ck_assert_int_eq(topic_entries_init(entries, filters, filters_count, rights, TOPICS_ALL), 0);
     filters_count = 0;
 }
 
@@ -110,7 +110,8 @@ START_TEST(few_filters_get_their_own_entries_once)
         add_filter(FILTERS[i]);
     }
     make_entries(&entries, NULL);
-    ck_assert_uint_eq(entries.count, 4);
+    ck_assert_uint_eq(entries.count, 8);
+    ck_assert(has_entry(&entries, RETAINED_PREFIX "a/**", false));
     ck_assert(has_entry(&entries, "/a/**", false) && has_entry(&entries, "/a", true));
     ck_assert(has_entry(&entries, "/b*", true) && has_entry(&entries, "/c\\?/*", false));
     topic_entries_deinit(&entries);
@@ -128,13 +129,14 @@ START_TEST(many_filters_are_widened_only_where_they_are_many)
     add_numbered("site/zigbee/device", 5000, "/state");
     add_filter("site/status");
     make_entries(&entries, NULL);
-    ck_assert_uint_eq(entries.count, PATTERNS_TOTAL_MAX);
+    ck_assert(has_entry(&entries, RETAINED_PREFIX "site/status", true));
     ck_assert(has_entry(&entries, "/site/zigbee/**", false));
     ck_assert(has_entry(&entries, "/site/status", true) && !has_entry(&entries, "/home/**", false));
     topic_entries_deinit(&entries);
-    add_numbered("a", PATTERNS_TOTAL_MAX, "");
+    add_numbered("a/", 56, "");
     make_entries(&entries, NULL);
-    ck_assert_uint_eq(entries.count, PATTERNS_TOTAL_MAX);
+    ck_assert_uint_eq(entries.count, 56 + 1);
+    ck_assert(has_entry(&entries, RETAINED_PREFIX "a/**", false));
     topic_entries_deinit(&entries);
 }
 END_TEST
@@ -148,7 +150,7 @@ static struct filter *compile_entries(const struct bytes *given, size_t count,
     ck_assert_int_eq(topic_entries_init(&entries, given, count, rights, folder), 0);
     int err = entries.count > 0 ? filter_new(entries.entries, entries.count, &filter, &reason) : 0;
     ck_assert_msg(err == 0, "%s", reason.text);
-    if (filter && rights && folder == TOPICS_LIVE) {
+    if (filter && rights && folder == TOPICS_ALL) {
         ck_assert(rights_cover_filter(&rights->read, entries.entries, entries.count));
     }
     topic_entries_deinit(&entries);
@@ -188,7 +190,7 @@ END_TEST
 START_TEST(a_topic_that_reads_like_a_pattern_is_not_lost_beside_it)
 {
     const struct bytes given[] = {bytes_of_text("a/\\*/**"), bytes_of_text("a/*/#")};
-    struct filter *filter = compile_entries(given, 2, NULL, TOPICS_LIVE);
+    struct filter *filter = compile_entries(given, 2, NULL, TOPICS_ALL);
     ck_assert(matches_topic(filter, "/", "a/\\*/**") && matches_topic(filter, "/", "a/*/b"));
     filter_unref(filter);
 }
@@ -240,7 +242,7 @@ static bool is_wanted(const char *topic)
 // Returns how many topics matched only because of widening.
 static unsigned compare_on_topics(struct random *random, const struct rights *rights)
 {
-    struct filter *live = compile_entries(filters, filters_count, rights, TOPICS_LIVE);
+    struct filter *live = compile_entries(filters, filters_count, rights, TOPICS_ALL);
     struct filter *retained = compile_entries(filters, filters_count, rights, TOPICS_RETAINED);
     unsigned widened = 0;
     for (unsigned i = 0; i < 300; i++) {
@@ -256,9 +258,14 @@ static unsigned compare_on_topics(struct random *random, const struct rights *ri
         bool is_due = is_readable && is_wanted(topic);
         ck_assert_msg(matches || !is_due, "%s is missed", name);
         ck_assert_msg(is_readable || !matches, "%s exceeds the rights", name);
-        ck_assert_msg(matches_topic(retained, RETAINED_PREFIX, topic) == matches, "copy of %s",
-                      name);
-        widened += matches && !is_due;
+        bool matches_any = matches;
+        for (unsigned k = 0; k < 2; k++) {
+            bool has_copy = matches_topic(k == 0 ? live : retained, RETAINED_PREFIX, topic);
+            ck_assert_msg(has_copy || !is_due, "the copy of %s is missed", name);
+            ck_assert_msg(is_readable || !has_copy, "the copy of %s exceeds the rights", name);
+            matches_any |= has_copy;
+        }
+        widened += matches_any && !is_due;
     }
     filter_unref(live);
     filter_unref(retained);
@@ -283,7 +290,7 @@ START_TEST(entries_match_what_random_filters_match)
             }
         }
         unsigned more = compare_on_topics(&random, rights);
-        ck_assert(more == 0 || 2 * filters_count > PATTERNS_TOTAL_MAX);
+        ck_assert(more == 0 || 4 * filters_count > PATTERNS_TOTAL_MAX);
         widened += more;
     }
     ck_assert_uint_gt(widened, 0);
