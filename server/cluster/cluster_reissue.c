@@ -11,8 +11,9 @@
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
 #include "server/retention/retention.h"
+#include "storage/mqtt_use.h"
 
-enum { REISSUE_READ_BYTES = 256 * 1024 };
+enum { REISSUE_READ_BYTES = 256 * 1024, LOOKS_MAX = 3 };
 
 static void pause(struct cluster *cluster, const char *what, int err)
 {
@@ -95,6 +96,39 @@ static void read_strand(struct cluster *cluster)
     read_step(cluster);
 }
 
+// Searches the events that the log has got since the last look. Takes over `lower`.
+static void begin_look(struct cluster *cluster, struct version_vector lower)
+{
+    struct reissue *reissue = &cluster->reissue;
+    uint16_t own = node_actor(cluster->node);
+    const struct strand_end *end = cluster_end(cluster, own);
+    const struct event_id own_end = {.counter = end ? end->last : 0, .actor = own};
+    reissue->looks_count++;
+    read_init(&reissue->read, READ_CANONICAL);
+    reissue->read.bytes_max = REISSUE_READ_BYTES;
+    reissue->read.lower = lower;
+    if (reissued_before_prepare_read(reissue, cluster->service, own_end)) {
+        cluster_fail(cluster, "out of memory");
+        return;
+    }
+    read_step(cluster);
+}
+
+// The first look reads the whole log, and devices may have set retained values in all that time.
+static void end_look(struct cluster *cluster)
+{
+    struct read *read = &cluster->reissue.read;
+    if (cluster->reissue.looks_count == LOOKS_MAX || !store_has_mqtt(cluster->node->store) ||
+        version_vector_includes(&read->upper, store_port_vector(cluster->service->port))) {
+        read_strand(cluster);
+        return;
+    }
+    const struct version_vector seen = read->upper;
+    read->upper = (struct version_vector){0};
+    read_deinit(read);
+    begin_look(cluster, seen);
+}
+
 static void look_step(struct cluster *cluster)
 {
     struct reissue *reissue = &cluster->reissue;
@@ -106,7 +140,7 @@ static void look_step(struct cluster *cluster)
     } else if (err) {
         pause(cluster, "unexpected data in the log", err);
     } else if (reissue->read.done) {
-        read_strand(cluster);
+        end_look(cluster);
     } else {
         read_step(cluster);
     }
@@ -200,8 +234,6 @@ void cluster_reissue_read(struct cluster *cluster, struct read *read)
 void cluster_reissue(struct cluster *cluster, uint16_t actor, uint64_t above, bool is_shared)
 {
     struct reissue *reissue = &cluster->reissue;
-    uint16_t own = node_actor(cluster->node);
-    const struct strand_end *end = cluster_end(cluster, own);
     if (reissue->is_running) {
         return;
     }
@@ -213,16 +245,13 @@ void cluster_reissue(struct cluster *cluster, uint16_t actor, uint64_t above, bo
     reissue->is_shared = is_shared;
     reissue->before_count = 0;
     reissue->events_count = 0;
-    read_init(&reissue->read, READ_CANONICAL);
-    reissue->read.bytes_max = REISSUE_READ_BYTES;
+    reissue->looks_count = 0;
     const struct event_id after = {.counter = above, .actor = actor};
-    const struct event_id own_end = {.counter = end ? end->last : 0, .actor = own};
-    if (reissued_before_prepare_read(reissue, cluster->service, own_end) ||
-        (is_shared && groups_repeat_checkpoints(cluster->groups, after))) {
+    if (is_shared && groups_repeat_checkpoints(cluster->groups, after)) {
         cluster_fail(cluster, "out of memory");
         return;
     }
-    read_step(cluster);
+    begin_look(cluster, (struct version_vector){0});
 }
 
 void cluster_reissue_retry(struct cluster *cluster)

@@ -86,6 +86,7 @@ struct reissue {
     bool is_shared;          // the strand has not forked, and other nodes may hold the same events
     bool is_piece_due;       // the log did not take it
     struct instant retry_at; // INSTANT_NEVER: nothing failed
+    uint8_t looks_count;
     uint16_t actor;
     uint64_t above;
     struct reissued_event *before; // sorted once all are there

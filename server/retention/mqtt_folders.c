@@ -7,9 +7,10 @@
 
 #include "server/retention/mqtt_folders.h"
 
+#include "server/retention/behind_seals.h"
 #include "server/retention/retention_state.h"
 
-static bool is_other_node(const struct replica_member *member)
+bool mqtt_folders_is_other_node(const struct replica_member *member)
 {
     return !member->is_self && !member->is_series && member->state != MEMBER_GONE;
 }
@@ -23,7 +24,7 @@ bool mqtt_folders_may_trim(const struct retention *retention, struct event_id ne
         struct replica_member member;
         replica_member_at(retention->replica, i, &member);
         if (member.actor == newest.actor) {
-            return !is_other_node(&member);
+            return !mqtt_folders_is_other_node(&member);
         }
     }
     return true;
@@ -48,7 +49,7 @@ static bool has_met_members(const struct retention *retention, struct event_id i
     for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
         struct replica_member member;
         replica_member_at(retention->replica, i, &member);
-        if (!is_other_node(&member)) {
+        if (!mqtt_folders_is_other_node(&member)) {
             continue;
         }
         if (!member.holds || !version_vector_covers(member.holds, id)) {
@@ -60,6 +61,19 @@ static bool has_met_members(const struct retention *retention, struct event_id i
         }
     }
     return true;
+}
+
+// A member may hold older values of a retired writer, and has yet to store them again.
+static int expire_after_seals(const struct retention *retention, struct filter_entry names,
+                              struct event_id newest, struct event_writer *writer)
+{
+    struct removal removal = {.names = names, .is_behind_seals = true};
+    int err = behind_seals_add(&removal, retention, 0, 1, newest.counter);
+    if (err == 0 && position_spans_count(&removal.position) > 0) {
+        err = event_writer_add_removal(writer, &removal);
+    }
+    removal_deinit(&removal);
+    return err;
 }
 
 // The event that clears a retained value waits for the members, because one that is away may bring
@@ -82,6 +96,9 @@ int mqtt_folders_expire(const struct retention *retention, const struct removal 
                           retention_cut_at_seals(retention, &held) ||
                           mqtt_folders_add_older(position, &held, newest);
         err = has_failed ? ERR_MEMORY : event_writer_add_removal(writer, &removal);
+        if (err == 0 && namespace_is_retained(removal.names.text)) {
+            err = expire_after_seals(retention, removal.names, newest, writer);
+        }
     }
     version_vector_deinit(&held);
     removal_deinit(&removal);

@@ -5,7 +5,11 @@
 #include "proto/model/events/event_id.h"
 #include "server/retention/event_writer.h"
 
+struct replica_member;
 struct retention;
+
+// Whether the member is another node that can still write events.
+bool mqtt_folders_is_other_node(const struct replica_member *member);
 
 // Whether this node is the one to remove the events that `newest` has replaced.
 bool mqtt_folders_may_trim(const struct retention *retention, struct event_id newest);

@@ -42,7 +42,7 @@ struct removing {
     struct removal removal;
     struct removal behind_seals;
     struct timers_removal timers;
-    struct position retained;      // of the retained copies
+    struct retained_removal retained;
     uint32_t seals_count;          // that the append repeats before the removal
     struct version_vector judged;  // by their timestamps: the next range begins after these events
     struct version_vector awaited; // by a removal by time: the events that linked members held
@@ -69,7 +69,7 @@ static void removing_free(struct removing *removing)
     removal_deinit(&removing->removal);
     removal_deinit(&removing->behind_seals);
     timers_removal_deinit(&removing->timers);
-    position_deinit(&removing->retained);
+    position_deinit(&removing->retained.copies);
     version_vector_deinit(&removing->judged);
     version_vector_deinit(&removing->awaited);
     version_vector_deinit(&removing->passed);
@@ -286,7 +286,8 @@ static int add_events(struct removing *removing)
     const struct retention *retention = removing->retention;
     const struct removal *sealed = &removing->behind_seals;
     bool has_seals = position_spans_count(&sealed->position) > 0;
-    int err = has_seals ? repeated_seals_add(retention, writer) : 0;
+    bool needs_seals = has_seals || !event_id_is_none(removing->retained.value);
+    int err = needs_seals ? repeated_seals_add(retention, writer) : 0;
     removing->seals_count = writer->count;
     err = err ? err : event_writer_add_removal(writer, &removing->removal);
     err = err ? err : timers_removal_write(&removing->timers, writer);

@@ -1,12 +1,17 @@
 // A copy has the counter after that of its original, so its position is the original's, moved by
 // one. It ends at the events that are held, because a removal stays pending until its counters
 // come.
+//
+// A member that lacks the removed message may have older values of which this node knows nothing.
+// A further removal names all counters of that member below the message. It is not an erasure, so
+// that nobody waits for it.
 
 #include "server/retention/remove_retained.h"
 
 #include <sys/param.h>
 
 #include "proto/model/cluster/format.h"
+#include "server/retention/behind_seals.h"
 #include "server/retention/mqtt_folders.h"
 #include "server/retention/retention_state.h"
 #include "storage/mqtt_use.h"
@@ -28,13 +33,14 @@ static int add_next_counters(struct position *copies, const struct position *ori
     return err;
 }
 
-int retained_removal_of_position(struct position *copies, const struct retention *retention,
+int retained_removal_of_position(struct retained_removal *retained,
+                                 const struct retention *retention,
                                  const struct position *originals)
 {
     struct version_vector held = {0};
     int err = retention_find_held(retention, &held);
     if (err == 0) {
-        err = add_next_counters(copies, originals, &held);
+        err = add_next_counters(&retained->copies, originals, &held);
     }
     version_vector_deinit(&held);
     return err;
@@ -75,16 +81,17 @@ static bool has_found_copy(const struct read *read, struct bytes original_name)
 
 // Any producer can set the attribute, so only the copy proves that the event was the topic's value.
 // A copy that was trimmed took the older values along, but its bytes must still be erased.
-int retained_removal_of_event(struct position *copies, const struct retention *retention,
+int retained_removal_of_event(struct retained_removal *retained, const struct retention *retention,
                               const struct removal *original, const struct read *read)
 {
     if (!has_found_copy(read, original->names.text)) {
-        return retained_removal_of_position(copies, retention, &original->position);
+        return retained_removal_of_position(retained, retention, &original->position);
     }
     struct version_vector held = {0};
     int err = retention_find_held(retention, &held);
+    retained->value = read->event.id;
     if (err == 0) {
-        err = mqtt_folders_add_older(&copies->vector, &held, read->event.id);
+        err = mqtt_folders_add_older(&retained->copies.vector, &held, retained->value);
     }
     version_vector_deinit(&held);
     return err;
@@ -102,18 +109,42 @@ static bool may_have_copies(const struct position *copies, const struct retentio
             !version_vector_includes(store_port_vector(service->port), &copies->vector));
 }
 
-int retained_removal_write(const struct position *copies, const struct retention *retention,
-                           const struct removal *behind_seals, struct event_writer *writer)
+// A member that holds the message writes only higher ids, and has told of its lower ones.
+static int write_untold(const struct retained_removal *retained, const struct retention *retention,
+                        struct filter_entry names, struct event_writer *writer)
+{
+    __attribute__((cleanup(removal_deinit))) struct removal untold = {
+        .names = names, .details = details_incomplete()};
+    const struct event_id value = retained->value;
+    const struct event_id message = {value.counter - 1, value.actor};
+    for (uint32_t i = 0; i < replica_members_count(retention->replica); i++) {
+        struct replica_member member;
+        replica_member_at(retention->replica, i, &member);
+        uint64_t first = version_vector_get(&retained->copies.vector, member.actor) + 1;
+        uint64_t last = value.counter - (member.actor > value.actor);
+        if (mqtt_folders_is_other_node(&member) && first <= last &&
+            !(member.holds && version_vector_covers(member.holds, message)) &&
+            position_add(&untold.position, member.actor, first, last)) {
+            return ERR_MEMORY;
+        }
+    }
+    return position_spans_count(&untold.position) > 0 ? event_writer_add_removal(writer, &untold)
+                                                      : 0;
+}
+
+int retained_removal_write(const struct retained_removal *retained,
+                           const struct retention *retention, const struct removal *behind_seals,
+                           struct event_writer *writer)
 {
     const struct bytes name = behind_seals->names.text;
-    if (!may_have_copies(copies, retention, name)) {
+    if (!may_have_copies(&retained->copies, retention, name)) {
         return 0;
     }
     uint8_t text[NAMESPACE_BYTES_MAX] = RETAINED_PREFIX;
     const size_t at = strlen(RETAINED_PREFIX) - 1;
     memcpy(text + at, name.data, name.length);
     const struct removal removal = {.names = {bytes_of(text, at + name.length), .is_exact = true},
-                                    .position = *copies,
+                                    .position = retained->copies,
                                     .is_erasure = true,
                                     .details = details_incomplete()};
     struct removal sealed = {.names = removal.names,
@@ -121,6 +152,10 @@ int retained_removal_write(const struct position *copies, const struct retention
                              .is_behind_seals = true,
                              .is_erasure = true};
     int err = add_next_counters(&sealed.position, &behind_seals->position, NULL);
+    bool has_value = !event_id_is_none(retained->value);
+    if (err == 0 && has_value) {
+        err = behind_seals_add(&sealed, retention, 0, 1, retained->value.counter);
+    }
     if (err == 0) {
         err = event_writer_add_removal(writer, &removal);
     }
@@ -128,5 +163,5 @@ int retained_removal_write(const struct position *copies, const struct retention
         err = event_writer_add_removal(writer, &sealed);
     }
     removal_deinit(&sealed);
-    return err;
+    return err || !has_value ? err : write_untold(retained, retention, removal.names, writer);
 }

@@ -4,6 +4,7 @@
 
 #include "proto/model/events/namespace.h"
 #include "proto/model/removal/removal.h"
+#include "server/cluster/cluster_state.h"
 #include "storage/mqtt_use.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/retention/keeper_fixture.h"
@@ -244,6 +245,58 @@ START_TEST(a_value_that_is_stored_again_replaces_only_an_older_one)
 }
 END_TEST
 
+// Only node 1 has the value "old" of "a/b". It is away when node 0 retires the writer.
+static void hide_value_at_node_1(void)
+{
+    keeper_cluster_open(3);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_part(&cluster, 0, 2, true);
+    retain(2, "a/b", "old", 0);
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    const struct request retire = {
+        .kind = REQUEST_CLUSTER,
+        .cluster = {CLUSTER_RETIRE, cluster.nodes[2].identity.actor, .is_forced = true}};
+    cluster_node_close(&cluster, 2);
+    cluster_node_close(&cluster, 1);
+    cluster_pass_ms(&cluster, 60000);
+    ck_assert_uint_eq(ask(0, retire).error, 0);
+    cluster_part(&cluster, 0, 1, false);
+}
+
+// The clearing expires as soon as node 1 has it, which is before that node stores the value again.
+START_TEST(a_value_after_a_seal_stays_cleared_when_the_clearing_expires)
+{
+    hide_value_at_node_1();
+    retain(0, "a/b", "", 1000);
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    keeper_node_open(1);
+    cluster_pass_ms(&cluster, 60000);
+    ck_assert_uint_eq(count_of(0, "/a/b"), 2);
+    ck_assert_uint_eq(count_of(0, COPY) + count_of(0, REMOVALS_NAMESPACE), 0);
+    keeper_cluster_close();
+}
+END_TEST
+
+START_TEST(a_value_that_is_set_during_the_search_for_newer_ones_stays)
+{
+    hide_value_at_node_1();
+    keeper_node_open(1);
+    struct cluster_node *holder = &cluster.nodes[1];
+    holder->read_ms = 100;
+    for (unsigned i = 0; !holder->service->cluster->reissue.is_looking; i++) {
+        ck_assert_uint_lt(i, 6000);
+        cluster_pass_ms(&cluster, 10);
+    }
+    const struct event_id newer = retain(1, "a/b", "new", 0);
+    ck_assert(holder->service->cluster->reissue.is_looking);
+    holder->read_ms = 0;
+    cluster_pass_ms(&cluster, 60000);
+    ck_assert_uint_eq(count_of(0, "/a/b"), 2);
+    check_value(0, COPY, newer);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(an_expiry_takes_older_events_that_nobody_has_trimmed)
 {
     keeper_cluster_open(3);
@@ -397,6 +450,8 @@ int main(void)
     suite_add(suite, only_the_writer_of_the_newest_value_trims);
     suite_add(suite, a_cleared_value_waits_for_a_member_that_has_an_older_one);
     suite_add(suite, a_value_that_is_stored_again_replaces_only_an_older_one);
+    suite_add(suite, a_value_after_a_seal_stays_cleared_when_the_clearing_expires);
+    suite_add(suite, a_value_that_is_set_during_the_search_for_newer_ones_stays);
     suite_add(suite, an_expiry_takes_older_events_that_nobody_has_trimmed);
     suite_add(suite, the_removals_of_ended_names_go_too);
     suite_add(suite, an_event_takes_its_copy_and_older_values_but_no_newer_one);
