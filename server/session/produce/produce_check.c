@@ -5,6 +5,7 @@
 
 #include <assert.h>
 
+#include "proto/base/link_folder.h"
 #include "proto/model/access/rights.h"
 #include "proto/model/events/event.h"
 #include "proto/model/events/namespace.h"
@@ -78,8 +79,7 @@ int produce_check_ttl(const struct rights *rights, const struct event *event, st
                       shown_length(event->name), (const char *)event->name.data);
 }
 
-// Whether a link or an import has copied the event. Any producer can claim that, but gains no more
-// than over MQTT: its own event expires unless a policy keeps it, and no reader is stopped.
+// Whether the event says that a link or an import has copied it. Any producer can claim that.
 static bool is_copy(const struct event *event)
 {
     struct bytes rest = event->attributes;
@@ -95,10 +95,23 @@ static bool is_copy(const struct event *event)
     return false;
 }
 
-static bool has_policy(struct service *service, struct bytes name)
+static bool are_of_link(const struct rights *rights)
+{
+    for (uint32_t i = 0; i < rights->trim.count; i++) {
+        const struct bytes text = rights->trim.entries[i].text;
+        if (link_folder_has(text.data, text.length)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+// Without the right to trim, only a link's copies expire, because they would fill the disk.
+static bool may_expire(struct service *service, const struct rights *rights, struct bytes name)
 {
     struct transient_mark unused;
-    return !transient_mark_init(&unused, service, name);
+    return rights_cover_name(&rights->trim, name) ||
+           (are_of_link(rights) && transient_mark_init(&unused, service, name));
 }
 
 // Returns an error, with a reason, if the event has a time to live that the token may not give.
@@ -114,8 +127,7 @@ static int note_ttl(struct service *service, const struct produce_input *input,
     }
     if (input->are_plain && node_has_transient(service->node) && event_is_transient(event) &&
         is_copy(event)) {
-        draft->must_unmark |= !rights_cover_name(&input->rights->trim, event->name) &&
-                              has_policy(service, event->name);
+        draft->must_unmark |= !may_expire(service, input->rights, event->name);
         return 0;
     }
     return produce_check_ttl(input->rights, event, reason);
@@ -148,9 +160,8 @@ enum wire_error produce_unmark_copies(struct service *service, struct produce_in
     for (struct bytes rest = input->events; rest.length > 0;) {
         struct event event;
         event_next_trusted(&rest, &event);
-        bool must_last = event_is_transient(&event) &&
-                         !rights_cover_name(&input->rights->trim, event.name) &&
-                         has_policy(service, event.name);
+        bool must_last =
+            event_is_transient(&event) && !may_expire(service, input->rights, event.name);
         if (must_last ? append_unmarked(out, &event) : buffer_append(out, event.encoded)) {
             reason_set(reason, 0, "out of memory: nothing was stored");
             return WIRE_BUSY;

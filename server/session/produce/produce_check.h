@@ -55,9 +55,10 @@ enum wire_error produce_check_local(struct service *service, const struct produc
                                     struct produce_draft *draft_out,
                                     struct reason *reason) MUST_CHECK;
 
-// A token without the right to trim may store transient copies, but they must not expire where a
-// policy matches their name. Writes the checked events to the empty `out`, with such copies as
-// lasting events, and points the input at them. The caller checks it again. Returns 0 or WIRE_BUSY.
+// A token without the right to trim may store transient copies, but they expire only if it is a
+// link's and no policy matches their name. Writes the checked events to the empty `out`, with such
+// copies as lasting events, and points the input at them. The caller checks it again. Returns 0 or
+// WIRE_BUSY.
 enum wire_error produce_unmark_copies(struct service *service, struct produce_input *input,
                                       struct buffer *out, struct reason *reason) MUST_CHECK;
 

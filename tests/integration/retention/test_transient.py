@@ -123,6 +123,17 @@ def copies_expire_as_silently_and_need_no_right_to_trim(folder: str) -> None:
     expect("right to trim" in result.stderr, "another refusal", result)
 
 
+@test
+def only_the_token_of_a_link_lets_a_copy_expire_without_the_right_to_trim(folder: str) -> None:
+    node = Server(folder)
+    user = {"WEIR_TOKEN": node.weir("access", "add", "t", "--produce", "**").stdout.strip()}
+    for claim in ("copied-via=x", "original-id=1.1"):
+        node.weir("produce", "-n", "/a", "--attr", claim, *MARK, "--ttl", "1h", env=user)
+    events = node.events("-n", "/a")
+    marks = [(event.get("ttl_ms"), "mqtt-transient" in event["attributes"]) for event in events]
+    expect_equal(marks, [(None, False)] * 2)
+
+
 @slow_test
 def a_flood_of_qos_0_does_not_fill_a_small_disk(folder: str) -> None:
     disk_mb, rounds = 256, 400  # of about 1 MB each
