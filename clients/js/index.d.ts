@@ -16,6 +16,19 @@ export interface Abortable {
   signal?: AbortSignal;
 }
 
+/** The contents of files, as for `tls.connect` of Node.js. All but `pfx` are PEM. */
+export interface TlsOptions {
+  /** The authorities that the client trusts, instead of those of Node.js. */
+  ca?: string | Uint8Array | readonly (string | Uint8Array)[];
+  /** The certificate with which the client logs in, followed by its intermediates. */
+  cert?: string | Uint8Array;
+  key?: string | Uint8Array;
+  /** The certificate and the key as PKCS #12, instead of `cert` and `key`. */
+  pfx?: Uint8Array;
+  /** Decrypts `key` or `pfx`. */
+  passphrase?: string;
+}
+
 export interface WeirOptions {
   /**
    * A function is called at the first request, and again when a node refuses its token. If it fails
@@ -23,6 +36,11 @@ export interface WeirOptions {
    * for ever log that, and call it again, even if its last promise is still pending.
    */
   token?: string | (() => string | PromiseLike<string>);
+  /**
+   * For https URLs, in Node.js only. The client then does not call `fetch`. If the program has set
+   * a global dispatcher such as a proxy, calls throw a TypeError: configure that one instead.
+   */
+  tls?: TlsOptions;
   /** The time for which a call tries the nodes. Default: 30,000. */
   timeout?: number;
   /** The uuid of the only cluster whose nodes it uses. Default: that of the first answer. */

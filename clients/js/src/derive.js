@@ -35,6 +35,9 @@ async function keysOf(subtle, maker) {
   if (maker.startsWith(PREFIX)) {
     throw new TypeError("a derived token cannot make further tokens");
   }
+  if (maker.split(".").length === 3) {
+    throw new TypeError("a JWT cannot make tokens: use a token from `weir access add --delegate`");
+  }
   if (!/^weir_[\w-]{42}[AEIMQUYcgkosw048]$/.test(maker)) {
     throw new TypeError("the maker must be a token as `weir access add --delegate` printed it");
   }

@@ -20,41 +20,60 @@ const interfaceVersion = undiciVersion >= 8 ? 2 : 1;
 const DISPATCHER = Symbol.for(`undici.globalDispatcher.${interfaceVersion}`);
 const UNKNOWN_DISPATCHER = Symbol.for("undici.globalDispatcher.3");
 
+export const hasUndici = undiciVersion >= 5;
+
 /** The last function that was found as fetch. */
 let known = { fetch: /** @type {unknown} */ (undefined), isOriginal: false };
+
+/** Returns the global dispatcher if it is a plain Agent. */
+export function findAgent() {
+  if (!globals[DISPATCHER]) {
+    new Headers(); // Node.js makes the dispatcher when it first needs a class of fetch.
+  }
+  const found = globals[UNKNOWN_DISPATCHER] ? undefined : globals[DISPATCHER];
+  const kind = found?.constructor;
+  return kind?.name === "Agent" && found.dispatch === kind.prototype.dispatch ? found : undefined;
+}
 
 /** Returns the dispatcher, or undefined if this request must use fetch. */
 export function findDispatcher() {
   const { fetch } = globalThis;
   if (fetch !== known.fetch) {
     // Only its source tells Node.js's function from one that replaced it before this import.
-    const isOriginal = undiciVersion >= 5 && typeof fetch === "function" &&
+    const isOriginal = hasUndici && typeof fetch === "function" &&
       NODE_FETCH.test(Function.prototype.toString.call(fetch));
     known = { fetch, isOriginal };
-    if (isOriginal) {
-      new Headers(); // Node.js makes the dispatcher when it first needs a class of fetch.
-    }
   }
-  const found = known.isOriginal && !globals[UNKNOWN_DISPATCHER] ? globals[DISPATCHER] : undefined;
-  const kind = found?.constructor;
-  return kind?.name === "Agent" && found.dispatch === kind.prototype.dispatch ? found : undefined;
+  return known.isOriginal ? findAgent() : undefined;
+}
+
+/**
+ * Returns a copy of the Agent with further options for its sockets. Returns undefined if it has its
+ * own function to connect, or if its options cannot be read.
+ * @param {any} agent @param {(connect: object) => object} addition Gets the present options.
+ */
+export function copyAgent(agent, addition) {
+  const [options, factory] = ["options", "factory"].map((name) =>
+    agent[/** @type {any} */ (Object.getOwnPropertySymbols(agent)
+      .find((symbol) => symbol.description === name))]);
+  if (!options || !factory || typeof options.connect === "function") {
+    return undefined;
+  }
+  const connect = { ...options.connect, ...addition(options.connect) };
+  return new agent.constructor({ ...options, factory, connect });
 }
 
 /**
  * Returns a copy of the Agent, whose sockets the signal destroys. Aborting a request leaves a
  * connecting socket open, which keeps Node.js from exiting until it times out. Returns the Agent
- * itself if it has its own function to connect, or if its options cannot be read.
+ * itself if it cannot be copied.
  * @param {any} agent @param {AbortSignal} signal
  */
 export function closableCopy(agent, signal) {
-  const [options, factory] = ["options", "factory"].map((name) =>
-    agent[/** @type {any} */ (Object.getOwnPropertySymbols(agent)
-      .find((symbol) => symbol.description === name))]);
-  if (!options || !factory || typeof options.connect === "function") {
+  const copy = copyAgent(agent, () => ({ signal }));
+  if (!copy) {
     return agent;
   }
-  const connect = { ...options.connect, signal };
-  const copy = new agent.constructor({ ...options, factory, connect });
   // An Agent connects again after an aborted request, and a socket ignores an earlier abort.
   signal.addEventListener("abort", () => copy.destroy().catch(() => {}));
   return copy;

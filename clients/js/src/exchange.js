@@ -11,6 +11,7 @@ import { Unavailable, errorOfAnswer } from "./errors.js";
  * @property {Record<string, string>} [headers]
  * @property {Uint8Array | string} [body]
  * @property {import("./tags.js").Tag} [tag]
+ * @property {import("./tls.js").Tls} [tls]
  */
 
 /**
@@ -115,7 +116,7 @@ export class Exchange {
         ? `no answer for ${Math.round(this.patience)} ms`
         : cause.message;
       const advice = isBadCertificate(cause)
-        ? "; correct the node's certificate, or name its authority in NODE_EXTRA_CA_CERTS"
+        ? "; correct the node's certificate, or name its authority in tls.ca or NODE_EXTRA_CA_CERTS"
         : "";
       throw new Unavailable(`${this.url}: ${reason}${advice}`, { cause });
     } finally {
@@ -128,7 +129,7 @@ export class Exchange {
    * @param {string} target @param {Init} init
    */
   async start(target, init) {
-    const shared = findDispatcher();
+    const shared = init.tls ? await init.tls.agent() : findDispatcher();
     const dispatcher =
       shared && this.#connection ? closableCopy(shared, this.#connection.signal) : shared;
     const transfer = this.#transfer = dispatcher ? new Dispatched(dispatcher) : new Fetched();

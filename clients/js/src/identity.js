@@ -80,7 +80,8 @@ export class Identity {
     target = init.tag?.mark(url, target, headers) ?? target;
     let status;
     try {
-      status = await exchange.start(target, { method: init.method, body: init.body, headers });
+      const { method, body, tls } = init;
+      status = await exchange.start(target, { method, body, headers, tls });
     } catch (/** @type {any} */ error) {
       // A refused token may mean a foreign node.
       if (![401, 403, 421].includes(error.status)) {
@@ -198,7 +199,7 @@ async function fetchStatus(exchange, init, extra = {}) {
   const token = init.headers?.Authorization;
   try {
     const headers = token ? { ...extra, Authorization: token } : extra;
-    await exchange.start("/status", { headers });
+    await exchange.start("/status", { headers, tls: init.tls });
     const { cluster, events } = JSON.parse(await exchange.readAll());
     // A token without --monitor gets no count, but that token is itself an event.
     return { cluster: cluster?.uuid, isEmpty: events === 0 };

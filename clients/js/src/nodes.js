@@ -11,6 +11,7 @@ import { checkOptions, checkText, checkTimeout, textList } from "./options.js";
 import { Pool } from "./pool.js";
 import { Sharing } from "./sharing.js";
 import { REPEAT_MS, Tag, Tags, runtimeResends } from "./tags.js";
+import { Tls } from "./tls.js";
 
 /** @typedef {import("./exchange.js").Init} Init */
 
@@ -263,7 +264,7 @@ export class Nodes {
     if (typeof options === "string") {
       throw new TypeError("give several URLs as an array: new Weir([url1, url2], options)");
     }
-    checkOptions(options, "token timeout onRetry cluster maxConnections");
+    checkOptions(options, "token tls timeout onRetry cluster maxConnections");
     this.urls = textList(urls, "a node's URL").map(baseUrl);
     this.timeout = options.timeout ?? 30000;
     checkTimeout(this.timeout, "timeout");
@@ -276,6 +277,7 @@ export class Nodes {
     this.identity = new Identity(this.urls, this.patience, options.cluster);
     this.onRetry = options.onRetry;
     this.credentials = new Credentials(options.token, this.timeout);
+    this.tls = options.tls === undefined ? undefined : new Tls(options.tls);
   }
 
   get url() {
@@ -289,6 +291,7 @@ export class Nodes {
     nodes.timeout = Infinity;
     nodes.identity = this.identity;
     nodes.credentials = this.credentials;
+    nodes.tls = this.tls;
     nodes.pools = this.pools;
     nodes.tags = this.tags;
     return nodes;
@@ -478,7 +481,8 @@ export class Nodes {
     let isTagged = tag !== undefined && this.tags.addresses.has(url);
     if (isTagged && this.identity.mayRefuse(url)) {
       isTagged = await this.credentials.use((token) => this.identity.allows(
-        { url, patience, signal }, { headers: withToken(token) }, this.tags.sample(url)), signal);
+        { url, patience, signal }, { headers: withToken(token), tls: this.tls },
+        this.tags.sample(url)), signal);
     }
     if (isTagged) {
       await tag?.takeLane();
@@ -566,7 +570,7 @@ export class Nodes {
   /** @param {Exchange} exchange */
   async probe(exchange) {
     try {
-      await exchange.start("/livez", {});
+      await exchange.start("/livez", { tls: this.tls });
       await exchange.readAll();
     } catch (error) {
       // Any other status is an answer, too: a proxy need not pass this path on.
@@ -588,7 +592,7 @@ export class Nodes {
     return this.credentials.use((token) => {
       this.#watched(exchange, isHeld(target, call));
       const { method, body, tag } = init, headers = withToken(token, init.headers);
-      return this.identity.start(exchange, target, { method, body, headers, tag });
+      return this.identity.start(exchange, target, { method, body, headers, tag, tls: this.tls });
     }, exchange.signal);
   }
 

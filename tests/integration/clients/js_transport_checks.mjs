@@ -1,7 +1,7 @@
 // The JavaScript package behaves the same with fetch and without it. test_js_transport.py runs:
 // node js_transport_checks.mjs direct|fetch URL FOLDER [UNDICI]
 //
-// FOLDER has authority.pem, node.pem and node.key. UNDICI is the folder of that package.
+// FOLDER has authority.pem, node.pem and their keys. UNDICI is the folder of that package.
 // The program must end by itself, although its connections to the node stay open.
 
 import assert from "node:assert/strict";
@@ -252,6 +252,35 @@ const checks = {
     }
   },
 
+  async the_option_tls_concerns_only_its_client() {
+    const tls = { ca: file("authority.pem"), cert: file("node.pem"), key: file("node.key") };
+    const names = [];
+    const server = https.createServer({ ...tls, requestCert: true }, asNode((request, response) => {
+      names.push(request.socket.getPeerCertificate().subject.CN);
+      response.end(request.method === "POST" ? STORED : line("x"));
+    }));
+    const address = await listen(server, "https");
+    assert.equal((await new Weir(address, { tls }).produce("/a", "x")).id, "1");
+    const searching = new Weir([await imitateCutOff(), address], { tls });
+    assert.deepEqual(await texts(searching.consume("/a", { follow: true, limit: 1 })), ["x"]);
+    assert.deepEqual(names, ["node", "node", "node"]);
+    await assert.rejects(new Weir(address).produce("/a", "x"), { message: /tls\.ca/ });
+    await assert.rejects(fetch(address));
+  },
+
+  async wrong_tls_options_end_even_a_tail() {
+    const cert = file("node.pem"), key = file("node.key"), address = url.replace("http", "https");
+    for (const tls of [{ cert }, { key }, { certificate: cert }, null]) {
+      assert.throws(() => new Weir(address, { tls }), TypeError);
+    }
+    for (const tls of [{ cert: "node.pem", key }, { cert, key: file("authority.key") }]) {
+      const weir = new Weir(address, { tls }), refusal = { name: "TypeError", message: /contents/ };
+      await assert.rejects(weir.produce("/a", "x"), refusal);
+      await assert.rejects(weir.consume("/a", { follow: true }).toArray(), refusal);
+      await assert.rejects(weir.handle("s", () => {}), refusal);
+    }
+  },
+
   // A handshake that gets no answer keeps the socket connecting, as dropped packets do.
   async the_end_of_a_search_closes_a_connecting_socket() {
     if (mode === "fetch") { // it hides its sockets
@@ -326,6 +355,12 @@ const checksWithUndici = {
       await weir.produce("/a", "x");
       assert.ok(count > 0, agent.constructor.name);
     }
+  },
+
+  async the_option_tls_does_not_go_around_a_proxy() {
+    useDispatcher(new undici.ProxyAgent(url));
+    const weir = new Weir(url, { tls: { ca: file("authority.pem") } });
+    await assert.rejects(weir.produce("/a", "x"), { name: "TypeError", message: /dispatcher/ });
   },
 
   async a_mock_answers() {
