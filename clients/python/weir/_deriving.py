@@ -57,6 +57,8 @@ def _signer_of(seed: bytes) -> Signer:
 def signing_key(maker: str) -> Signer:
     if maker.startswith(PREFIX):
         raise ValueError("a derived token cannot make further tokens")
+    if maker.count(".") == 2:
+        raise ValueError("a JWT cannot make tokens: use a token from `weir access add --delegate`")
     if not re.fullmatch(r"weir_[A-Za-z0-9_-]{42}[AEIMQUYcgkosw048]", maker):
         raise ValueError("the maker must be a token as `weir access add --delegate` printed it")
     secret = base64.urlsafe_b64decode(maker.removeprefix("weir_") + "=")

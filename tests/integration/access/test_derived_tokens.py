@@ -114,6 +114,21 @@ def javascript_signs_the_vectors(folder):
 
 
 @test
+def the_packages_say_that_a_jwt_makes_no_tokens(_folder):
+    jwt, reason = "eyJhbGciOiJFUzI1NiJ9.e30.c2VjcmV0", "a JWT cannot make tokens"
+    try:
+        weir.derive_token(jwt, read="/a")
+    except ValueError as error:
+        expect(reason in str(error), "Python gives another reason", error)
+    else:
+        raise Failure("made a token of a JWT")
+    script = "await (await import(process.argv[1])).deriveToken(process.argv[2], { read: '/a' })"
+    package = pathlib.Path(ROOT, "clients/js/src/index.js").as_uri()
+    process = Process(["node", "--input-type=module", "-e", script, package, jwt])
+    process.stderr.wait_line(f"^TypeError: {reason}", 60)
+
+
+@test
 def the_command_needs_no_node_and_refuses_what_cannot_work(_folder):
     [made] = derive(MAKER, "--consume", "/a", "--output", "json").json_lines()
     expect_equal(sorted(made), ["expires", "token"], "keys")
