@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use futures_util::{FutureExt, TryFutureExt};
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::{ClientConfig, InconsistentKeys, RootCertStore};
 use tokio_rustls::TlsConnector;
 
 use crate::http::Node;
@@ -54,6 +55,7 @@ impl Client {
             timeout: Duration::from_secs(30),
             max_connections: 32,
             roots: None,
+            certificate: None,
         }
     }
 
@@ -102,6 +104,7 @@ pub struct ClientBuilder {
     timeout: Duration,
     max_connections: usize,
     roots: Option<Vec<u8>>,
+    certificate: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl ClientBuilder {
@@ -157,6 +160,18 @@ impl ClientBuilder {
         self
     }
 
+    /// Logs in over `https` with this certificate, followed by its intermediates, and its key.
+    ///
+    /// Both are PEM texts, and the key must not be encrypted.
+    pub fn client_certificate(
+        mut self,
+        chain: impl Into<Vec<u8>>,
+        key: impl Into<Vec<u8>>,
+    ) -> Self {
+        self.certificate = Some((chain.into(), key.into()));
+        self
+    }
+
     /// Checks the options, and makes the client.
     pub fn build(self) -> Result<Client> {
         if self.urls.is_empty() {
@@ -198,8 +213,11 @@ impl ClientBuilder {
         let tls = ClientConfig::builder_with_provider(crypto_provider())
             .with_safe_default_protocol_versions()
             .map_err(|error| Error::invalid("the TLS provider is unusable").caused_by(error))?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
+            .with_root_certificates(roots);
+        let tls = match &self.certificate {
+            Some((chain, key)) => tls.with_client_cert_resolver(certified_key(chain, key)?),
+            None => tls.with_no_client_auth(),
+        };
         Ok(Arc::new(tls).into())
     }
 }
@@ -208,6 +226,24 @@ impl fmt::Debug for ClientBuilder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClientBuilder").field("timeout", &self.timeout).finish_non_exhaustive()
     }
+}
+
+/// Unlike `with_client_auth_cert`, this accepts certificates of X.509 version 1, as nodes do.
+fn certified_key(chain: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>> {
+    let chain = CertificateDer::pem_slice_iter(chain).collect::<Result<Vec<_>, _>>();
+    let chain = chain.ok().filter(|chain| !chain.is_empty());
+    // The parser's errors may quote the key, so they are dropped.
+    let (chain, key) = chain.zip(PrivateKeyDer::from_pem_slice(key).ok()).ok_or_else(|| {
+        Error::invalid("client_certificate needs a certificate and an unencrypted key, as PEM text")
+    })?;
+    let key = crypto_provider().key_provider.load_private_key(key).map_err(|error| {
+        Error::invalid("client_certificate cannot use this kind of key").caused_by(error)
+    })?;
+    let certified = CertifiedKey::new(chain, key);
+    if certified.keys_match() == Err(InconsistentKeys::KeyMismatch.into()) {
+        return Err(Error::invalid("the key for client_certificate is not the certificate's key"));
+    }
+    Ok(Arc::new(certified.into()))
 }
 
 /// Prefers the provider that the application has installed.

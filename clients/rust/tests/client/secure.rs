@@ -106,6 +106,25 @@ async fn a_certificate_needs_the_right_name_and_root() -> Outcome {
     Ok(())
 }
 
+#[test]
+#[ignore = "needs openssl"]
+fn a_client_certificate_needs_its_own_key() -> Outcome {
+    let (own, other) = (Node::start("DNS:own")?.pem, Node::start("DNS:other")?.pem);
+    let build = |chain: &[u8], key: &[u8]| {
+        Client::builder(["https://localhost"]).client_certificate(chain, key).build()
+    };
+    build(&own, &own)?;
+    for (result, reason) in [
+        (build(b"s7.pem", &own), "PEM text"),
+        (build(&own, b"s7.key"), "PEM text"),
+        (build(&own, &other), "not the certificate's key"),
+    ] {
+        let error = result.unwrap_err();
+        assert!(error.to_string().contains(reason), "{error}");
+    }
+    Ok(())
+}
+
 #[tokio::test]
 #[ignore = "needs openssl"]
 async fn a_connection_that_was_closed_while_idle_leaves_no_doubt() -> Outcome {
