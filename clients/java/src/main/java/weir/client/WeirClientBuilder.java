@@ -13,10 +13,14 @@ import java.security.KeyStore;
 import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
 import java.util.UUID;
 import java.util.function.Supplier;
+import javax.net.ssl.KeyManager;
+import javax.net.ssl.KeyManagerFactory;
 import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManager;
 import javax.net.ssl.TrustManagerFactory;
 
 /** The settings of a {@link WeirClient}. */
@@ -27,6 +31,8 @@ public final class WeirClientBuilder {
   private boolean isTokenConstant = true;
   private int maxConnections = 32;
   private SSLContext tls;
+  private TrustManager[] trustManagers;
+  private KeyManager[] keyManagers;
   private String cluster;
 
   WeirClientBuilder(String... urls) {
@@ -101,20 +107,58 @@ public final class WeirClientBuilder {
       }
       var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
       trust.init(store);
-      var context = SSLContext.getInstance("TLS");
-      context.init(null, trust.getTrustManagers(), null);
-      return sslContext(context);
+      trustManagers = trust.getTrustManagers();
+      tls = null;
+      return this;
     } catch (GeneralSecurityException e) {
       throw new IOException("cannot read the certificates in " + file, e);
     }
   }
 
+  /** Logs in over https with the certificate and the key in this PKCS #12 file. */
+  public WeirClientBuilder clientCertificate(Path file, char[] password) throws IOException {
+    try (InputStream in = Files.newInputStream(file)) {
+      var store = KeyStore.getInstance("PKCS12");
+      store.load(in, requireNonNull(password));
+      var keys = KeyManagerFactory.getInstance(KeyManagerFactory.getDefaultAlgorithm());
+      keys.init(store, password);
+      for (String alias : Collections.list(store.aliases())) {
+        if (store.getCertificateChain(alias) != null) {
+          keyManagers = keys.getKeyManagers();
+          return this;
+        }
+      }
+      throw new IOException("it has no certificate with a key");
+    } catch (GeneralSecurityException | IOException e) {
+      throw new IOException("cannot use " + file + " as a PKCS #12 file: " + e, e);
+    }
+  }
+
   /** Returns the client, without contacting a node. */
   public WeirClient build() {
-    List<Node> all = nodes.stream().map(url -> new Node(url, tls, maxConnections)).toList();
+    SSLContext context = context();
+    List<Node> all = nodes.stream().map(url -> new Node(url, context, maxConnections)).toList();
     var tokens = new Tokens(token, isTokenConstant, timeoutMillis);
     return new WeirClient(
         new Cluster(all, tokens, new Identity(cluster), timeoutMillis, maxConnections));
+  }
+
+  /** Returns null for the JVM's default. */
+  private SSLContext context() {
+    if (tls != null && keyManagers != null) {
+      throw new IllegalArgumentException(
+          "sslContext excludes clientCertificate: give the certificate to that context");
+    }
+    if (tls != null || (keyManagers == null && trustManagers == null)) {
+      return tls;
+    }
+    try {
+      var context = SSLContext.getInstance("TLS");
+      context.init(keyManagers, trustManagers, null);
+      return context;
+    } catch (GeneralSecurityException e) {
+      throw new IllegalStateException("this JVM has no TLS", e);
+    }
   }
 
   private static String checkUrl(String url) {
