@@ -180,6 +180,21 @@ defmodule WeirTest do
     assert error.message =~ ~r/got TOKEN$/
   end
 
+  test "the failure of a token function does not quote a JWT, however long" do
+    jwt = "eyJhbGciOiJFUzI1NiJ9.#{String.duplicate("secret-_", 1800)}.secret"
+    start_client(token: fn -> {:ok, _} = Function.identity({:token, jwt}) end)
+    assert {:error, error} = await(produce())
+    assert error.message =~ ~s({:token, "TOKEN")
+    refute error.message =~ "secret"
+  end
+
+  test "the files of a client certificate must exist" do
+    for key <- [:certfile, :keyfile] do
+      opts = [name: __MODULE__, urls: ["https://localhost"], ssl: [{key, "missing.pem"}]]
+      assert_raise ArgumentError, ":#{key} is not a file", fn -> Weir.start_link(opts) end
+    end
+  end
+
   test "options that are not a keyword list are not quoted" do
     for opts <- [%{token: "secret"}, [{"token", "secret"}]] do
       refute assert_raise(ArgumentError, fn -> Weir.child_spec(opts) end).message =~ "secret"

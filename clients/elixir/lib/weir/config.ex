@@ -53,7 +53,10 @@ defmodule Weir.Config do
 
     check!(is_atom(opts[:serializer]), ":serializer must be a module")
     check!(Keyword.keyword?(ssl), ":ssl must be a keyword list")
-    check!(!ssl[:cacertfile] or File.regular?(ssl[:cacertfile]), ":cacertfile is not a file")
+
+    for key <- [:cacertfile, :certfile, :keyfile],
+        do: check!(!ssl[key] or File.regular?(ssl[key]), ":#{key} is not a file")
+
     check!(!cluster or uuid?(cluster), ":cluster must be the uuid that `weir status` shows")
 
     %__MODULE__{

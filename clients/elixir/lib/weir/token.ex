@@ -89,8 +89,11 @@ defmodule Weir.Token do
     kind, reason ->
       # A failed match may quote a token.
       banner = Exception.format_banner(kind, reason)
-      failure("has failed: " <> String.replace(banner, ~r/weir_[^\s"]{20,}/, "TOKEN"))
+      failure("has failed: " <> String.replace(banner, secrets(), "TOKEN"))
   end
+
+  # A JWT begins with the base64 of a JSON object. `inspect` may have cut off its end.
+  defp secrets, do: ~r/weir_[^\s"]{20,}|e[wy][\w-]{17,}\.[\w.-]+/
 
   defp answer(state, result) do
     Task.shutdown(state.task, :brutal_kill)
