@@ -73,6 +73,7 @@ integration_tests = {
     'package_aggregates': 180,
     'package_blobs': 180,
     'package_conditions': 300,
+    'package_logins': 180,
     'package_managing': 180,
     'package_processors': 300,
     'package_repeats': 300,
@@ -382,12 +383,13 @@ test(
 
 # The part `languages`, with the folder of each file. Each name begins with the language whose
 # toolchain the file needs.
-# LANGUAGE_scenarios, _conditions and _repeats are test_package_*.py, with that language's package.
+# LANGUAGE_scenarios, _conditions, _logins and _repeats are test_package_*.py, with that package.
 language_tests = {
   'csharp_example': 'clients',
   'ruby_example': 'clients',
   'go_package': 'clients',
   'go_conditions': 'clients',
+  'go_logins': 'clients',
   'go_repeats': 'clients',
   'go_scenarios': 'clients',
   'go_redis': 'redis',
@@ -396,13 +398,16 @@ language_tests = {
   'java_redis': 'redis',
   'java_package': 'clients',
   'java_conditions': 'clients',
+  'java_logins': 'clients',
   'java_repeats': 'clients',
   'java_scenarios': 'clients',
   'rust_package': 'clients',
   'rust_conditions': 'clients',
+  'rust_logins': 'clients',
   'rust_repeats': 'clients',
   'rust_scenarios': 'clients',
   'elixir_conditions': 'clients',
+  'elixir_logins': 'clients',
   'elixir_repeats': 'clients',
   'elixir_scenarios': 'clients',
   'elixir_package': 'clients',
@@ -412,7 +417,7 @@ foreach name, folder : language_tests
   test(
     name,
     python,
-    args: files(folder / 'test_@0@.py'.format(subject in ['conditions', 'repeats', 'scenarios'] ? 'package_' + subject : name)),
+    args: files(folder / 'test_@0@.py'.format(subject in ['conditions', 'logins', 'repeats', 'scenarios'] ? 'package_' + subject : name)),
     env: {'WEIR_BUILD': meson.project_build_root(), 'WEIR_TEST_PACKAGE': name.split('_')[0]},
     protocol: 'tap',
     suite: 'languages',

@@ -6,7 +6,7 @@ followed by {"ok": ...} or {"error": CLASS, "detail": ...}. A caller's error has
 
 The tests take Python and JavaScript, or the package that WEIR_TEST_PACKAGE names. The adapters for
 Go, Java, Rust and Elixir have only the commands of test_package_scenarios.py,
-test_package_conditions.py and test_package_repeats.py.
+test_package_conditions.py, test_package_logins.py and test_package_repeats.py.
 
 `produce` and `produce_batch` take `local`, a boolean. Their results have `id`, `repeated` and
 `nodes`, and so has each success in the result of `produce_many`.
@@ -31,6 +31,7 @@ COMMANDS = {
 }
 VARIABLES = {
     "ca": ["ADAPTER_CA", "NODE_EXTRA_CA_CERTS"],
+    "certificate": ["ADAPTER_CERTIFICATE"],  # PEM with the key; for Java, PKCS #12
     "cluster": ["ADAPTER_CLUSTER"],
     "max_connections": ["ADAPTER_MAX_CONNECTIONS"],
     "token": ["WEIR_TOKEN"],

@@ -30,7 +30,9 @@ async function readToken() {
   return text;
 }
 
+const pem = process.env.ADAPTER_CERTIFICATE && await readFile(process.env.ADAPTER_CERTIFICATE);
 const weir = new Weir(process.argv.slice(2), {
+  tls: pem && { cert: pem, key: pem },
   token: tokenFile ? readToken : process.env.WEIR_TOKEN,
   maxConnections: Number(process.env.ADAPTER_MAX_CONNECTIONS ?? 32),
   cluster: process.env.ADAPTER_CLUSTER,

@@ -390,11 +390,14 @@ def token_of(kind: str) -> str | Callable[[], str | Awaitable[str]] | None:
 
 async def main(kind, *urls):
     ca = os.environ.get("ADAPTER_CA")
+    tls = ssl.create_default_context(cafile=ca) if ca else None
+    if tls and (certificate := os.environ.get("ADAPTER_CERTIFICATE")):
+        tls.load_cert_chain(certificate)
     client = (weir.Weir if kind == "blocking" else weir.AsyncWeir)(
         *urls,
         token=token_of(kind),
         max_connections=int(os.environ.get("ADAPTER_MAX_CONNECTIONS", "32")),
-        tls=ca and ssl.create_default_context(cafile=ca),
+        tls=tls,
         timeout=float(os.environ["ADAPTER_TIMEOUT"]),
         cluster=os.environ.get("ADAPTER_CLUSTER"),
     )

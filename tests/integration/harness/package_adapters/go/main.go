@@ -76,6 +76,9 @@ func configure() weir.Config {
 		config.TLS = &tls.Config{RootCAs: x509.NewCertPool()}
 		config.TLS.RootCAs.AppendCertsFromPEM(must(os.ReadFile(path)))
 	}
+	if path := os.Getenv("ADAPTER_CERTIFICATE"); path != "" {
+		config.TLS.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(path, path))}
+	}
 	return config
 }
 

@@ -93,6 +93,9 @@ final class Adapter {
     if (env.containsKey("ADAPTER_MAX_CONNECTIONS")) {
       builder.maxConnections(Integer.parseInt(env.get("ADAPTER_MAX_CONNECTIONS")));
     }
+    if (env.containsKey("ADAPTER_CERTIFICATE")) {
+      builder.clientCertificate(Path.of(env.get("ADAPTER_CERTIFICATE")), "secret".toCharArray());
+    }
     if (env.containsKey("ADAPTER_CA")) {
       builder.trustedCertificates(Path.of(env.get("ADAPTER_CA")));
     }

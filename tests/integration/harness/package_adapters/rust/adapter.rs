@@ -392,6 +392,9 @@ async fn main() -> Result<(), Failure> {
         .with(env::var("ADAPTER_CA").ok(), |builder, path| {
             builder.root_certificates(fs::read(path).unwrap())
         })
+        .with(env::var("ADAPTER_CERTIFICATE").ok(), |builder, path| {
+            builder.client_certificate(fs::read(&path).unwrap(), fs::read(&path).unwrap())
+        })
         .build()?;
     while let Some(line) = next_line() {
         match run(&client, &serde_json::from_str(&line)?).await {

@@ -15,6 +15,8 @@ defmodule Adapter do
     env = System.get_env()
     {seconds, ""} = Float.parse(env["ADAPTER_TIMEOUT"])
     file = env["ADAPTER_TOKEN_FILE"]
+    pem = env["ADAPTER_CERTIFICATE"]
+    ssl = [cacertfile: env["ADAPTER_CA"], certfile: pem, keyfile: pem]
 
     {:ok, _} =
       Weir.start_link(
@@ -22,7 +24,7 @@ defmodule Adapter do
         urls: urls,
         timeout: round(seconds * 1000),
         token: if(file, do: fn -> token(file) end, else: env["WEIR_TOKEN"]),
-        ssl: if(env["ADAPTER_CA"], do: [cacertfile: env["ADAPTER_CA"]], else: []),
+        ssl: Enum.filter(ssl, &elem(&1, 1)),
         max_connections: String.to_integer(env["ADAPTER_MAX_CONNECTIONS"] || "32"),
         cluster: env["ADAPTER_CLUSTER"]
       )
