@@ -47,6 +47,7 @@ integration_tests = {
     'cli': 180,
     'cli_backlog': 120,
     'cli_help': 120,
+    'cli_logins': 180,
     'cli_manners': 120,
     'cli_subscriptions': 180,
     'cli_usage': 60,
