@@ -18,6 +18,7 @@ from harness.backups import generations, verified
 from harness.cluster import Member
 from harness.connectors import once, sqlite_rows
 from harness.http_requests import ask, post
+from harness.logins import SigningKey, write_key_set
 from harness.mqtt import persistent
 from harness.resp_client import Resp
 from harness.webhook_server import Webhook
@@ -137,6 +138,24 @@ class Token(Subject):
                 rights = [right for right in ("consume", "produce", "monitor") if token.get(right)]
                 return " ".join(rights + ["expires"] * bool(token.get("expires")))
         return "none"
+
+
+class Source(Subject):
+    """A source of logins has a rule."""
+
+    untouched = "rule source"
+
+    def prepare(self) -> None:
+        terms = ("--issuer", f"https://{self.name}.invalid", "--audience", "weir")
+        keys = write_key_set(self.path, SigningKey())
+        self.node.weir("access", "trust", self.name, *terms, "--keys", keys)
+        rule = ("--from", self.name, "--anyone", "--consume", self.ns)
+        self.node.weir("access", "add", f"{self.name}.rule", *rule)
+
+    def left(self, node: Node) -> str:
+        rows = node.weir("access", "list", "--output", "json").json_lines()
+        kinds = [row["kind"] for row in rows if self.name in (row["name"], row.get("source"))]
+        return " ".join(sorted(kinds)) or "none"
 
 
 class Device(Subject):
