@@ -144,20 +144,23 @@ static void prefetch_following(const struct list_node *batches, const struct out
 // Without `retries`, a plain produce waits like other requests for a node that may have just
 // started. The node refuses the later produces of the connection too, and they share the fate of
 // the first, so that their order is kept. It does so only for a second: if it stores a later one,
-// the refused produces fail. A client that may give up connecting gets the refusal at once.
+// the refused produces fail. A client that may give up connecting gets the refusal at once,
+// unless the node may be fetching the key of its JWT.
 static bool redirect_produce(struct weir *weir, struct outgoing *outgoing,
                              const struct reply *reply)
 {
     const struct produces_limits *limits = &weir->produces.limits;
-    if (reply->kind != REPLY_ERROR || reply->error.code != WIRE_NOT_MEMBER ||
-        outgoing->conditional || outgoing->attempts.is_in_doubt || limits->retries ||
-        weir->reconnect != WEIR_RECONNECT_ALWAYS) {
+    uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
+    bool may_pass = (code == WIRE_NOT_MEMBER && weir->reconnect == WEIR_RECONNECT_ALWAYS) ||
+                    may_await_key(weir, code);
+    if (!may_pass || outgoing->conditional || outgoing->attempts.is_in_doubt || limits->retries) {
         return false;
     }
     if (weir->readiness == READINESS_UNKNOWN &&
-        weir_try_next_node(weir, &outgoing->refusals, weir_patience_ms(weir, WIRE_NOT_MEMBER),
+        weir_try_next_node(weir, &outgoing->refusals, weir_patience_ms(weir, code),
                            reply->error.text)) {
         weir->readiness = READINESS_AWAITED;
+        weir->lost_detail = code == WIRE_BUSY ? WEIR_DETAIL_UNKNOWN_TOKEN : weir->lost_detail;
     }
     return weir->readiness == READINESS_AWAITED;
 }

@@ -542,6 +542,12 @@ static int end_import(struct producer *producer, const char *text)
     return STATUS_CANNOT_CONNECT;
 }
 
+// libweir has closed the connection to offer its token again, which it does only for a short time.
+static bool is_for_token(const struct weir_connection *lost)
+{
+    return lost->err == WEIR_ERR_CLOSED && lost->detail == WEIR_DETAIL_UNKNOWN_TOKEN;
+}
+
 // The only node is lost, and no event is in doubt.
 static int end_unrepeated(struct producer *producer, const struct weir_connection *lost)
 {
@@ -579,7 +585,8 @@ static int take(struct producer *producer)
             return end_import(producer, notice->connection->text);
         }
         if (notice->kind == WEIR_NOTICE_DISCONNECTED && producer->only_repeats &&
-            !producer->has_repeated && notice->connection->repeated == 0) {
+            !producer->has_repeated && notice->connection->repeated == 0 &&
+            !is_for_token(notice->connection)) {
             return end_unrepeated(producer, notice->connection);
         }
         if (notice->kind == WEIR_NOTICE_CONNECTED || notice->kind == WEIR_NOTICE_DISCONNECTED) {
