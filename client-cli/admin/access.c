@@ -59,7 +59,8 @@ static int print_done(const struct cli *cli, struct output *output,
     return output_text(output, "%s\n", answer->token);
 }
 
-static int change(const struct cli *cli, struct weir *weir, const struct access_options *options)
+static int send_change(const struct cli *cli, struct weir *weir,
+                       const struct access_options *options)
 {
     const struct weir_result *result;
     uint64_t ticket = 0;
@@ -109,7 +110,7 @@ static int run(struct cli *cli, int argc, char **argv)
     if (status == 0) {
         status = action->kind == WEIR_ACCESS_LIST
                      ? access_list(cli, weir, options.format, options.shows_expired)
-                     : change(cli, weir, &options);
+                     : send_change(cli, weir, &options);
     }
     weir_free(weir);
     for (size_t i = 0; i < FILES_COUNT; i++) {

@@ -255,7 +255,7 @@ static int print_logins(struct listing *listing, const struct weir_result *resul
 
 // --- The list ----------------------------------------------------------------------------------
 
-static void remark(const struct cli *cli, const struct listing *listing, bool is_on)
+static void say_remarks(const struct cli *cli, const struct listing *listing, bool is_on)
 {
     size_t tokens = listing->hidden_tokens_count;
     size_t logins = listing->hidden_logins_count;
@@ -274,8 +274,8 @@ static void remark(const struct cli *cli, const struct listing *listing, bool is
     }
 }
 
-static int ask(const struct cli *cli, struct weir *weir, enum weir_access_kind kind,
-               const struct weir_result **result_out)
+static int ask_node(const struct cli *cli, struct weir *weir, enum weir_access_kind kind,
+                    const struct weir_result **result_out)
 {
     const struct weir_access_action action = {.size = sizeof action, .kind = kind};
     uint64_t ticket = 0;
@@ -291,13 +291,13 @@ static int ask(const struct cli *cli, struct weir *weir, enum weir_access_kind k
 static int print_all(const struct cli *cli, struct weir *weir, struct listing *listing)
 {
     const struct weir_result *result;
-    int status = ask(cli, weir, WEIR_ACCESS_LIST, &result);
+    int status = ask_node(cli, weir, WEIR_ACCESS_LIST, &result);
     if (status != 0) {
         return status;
     }
     bool is_on = result->access->is_on;
     int err = print_tokens(listing, result);
-    status = err == 0 ? ask(cli, weir, WEIR_ACCESS_LOGINS, &result) : 0;
+    status = err == 0 ? ask_node(cli, weir, WEIR_ACCESS_LOGINS, &result) : 0;
     if (status != 0) {
         return status;
     }
@@ -305,7 +305,7 @@ static int print_all(const struct cli *cli, struct weir *weir, struct listing *l
         err = print_logins(listing, result);
     }
     if (err == 0) {
-        remark(cli, listing, is_on);
+        say_remarks(cli, listing, is_on);
     }
     return output_end(&listing->output, err);
 }

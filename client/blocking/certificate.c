@@ -131,7 +131,7 @@ static int parse_key(struct pem_text text, const char *path, struct signer *sign
                             path);
 }
 
-static bool offer(const struct signer *signer, SSL *ssl)
+static bool offer_signer(const struct signer *signer, SSL *ssl)
 {
     return SSL_use_cert_and_key(ssl, signer->own, signer->key, signer->chain, 1) == 1;
 }
@@ -154,7 +154,7 @@ static int check_use(const struct certificate *certificate, const struct signer 
     if (!trial) {
         return ERR_MEMORY;
     }
-    bool is_usable = offer(signer, trial);
+    bool is_usable = offer_signer(signer, trial);
     const char *why = ERR_reason_error_string(ERR_peek_last_error());
     SSL_free(trial);
     return is_usable ? 0
@@ -164,8 +164,8 @@ static int check_use(const struct certificate *certificate, const struct signer 
 }
 
 // The caller deinitialises the signer, also after a failure.
-static int load(const struct certificate *certificate, SSL_CTX *trust, struct signer *signer,
-                struct reason *reason)
+static int load_signer(const struct certificate *certificate, SSL_CTX *trust, struct signer *signer,
+                       struct reason *reason)
 {
     struct pem_text text = {0};
     ERR_clear_error();
@@ -198,7 +198,7 @@ int certificate_new(const char *file, const char *key_file, struct ssl_ctx_st *t
     }
     certificate->stamp = file_stamp_of(file);
     certificate->key_stamp = file_stamp_of(key_file_of(certificate));
-    int err = load(certificate, trust, &certificate->signer, reason);
+    int err = load_signer(certificate, trust, &certificate->signer, reason);
     if (err != 0) {
         certificate_free(certificate);
         return err;
@@ -227,7 +227,7 @@ bool certificate_refresh(struct certificate *certificate, struct ssl_ctx_st *tru
         return false;
     }
     struct signer signer = {0};
-    if (load(certificate, trust, &signer, NULL) != 0) {
+    if (load_signer(certificate, trust, &signer, NULL) != 0) {
         signer_deinit(&signer);
         return false;
     }
@@ -240,5 +240,5 @@ bool certificate_refresh(struct certificate *certificate, struct ssl_ctx_st *tru
 
 bool certificate_offer(const struct certificate *certificate, struct ssl_st *ssl)
 {
-    return offer(&certificate->signer, ssl);
+    return offer_signer(&certificate->signer, ssl);
 }
