@@ -70,6 +70,11 @@ uint64_t service_clock(const struct service *service)
     return store_clock(service->node->store);
 }
 
+uint64_t service_frontier(const struct service *service)
+{
+    return service->frontier;
+}
+
 bool service_knows_tokens(const struct service *service)
 {
     return !access_is_closed(service->access);

@@ -27,6 +27,9 @@ const struct version_vector *service_served(const struct service *service);
 // The highest counter that this node has issued or stored. It follows time during a partition.
 uint64_t service_clock(const struct service *service);
 
+// This loop serves all events up to this counter, and no further one can come.
+uint64_t service_frontier(const struct service *service);
+
 // Whether the node knows which tokens are valid.
 bool service_knows_tokens(const struct service *service);
 

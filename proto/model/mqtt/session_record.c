@@ -11,10 +11,11 @@
 enum {
     RECORD_VERSION = 1,
     FLAG_CLEAN_START = 1,
+    FLAG_WITNESS = 2,
     PREFIX_LENGTH = sizeof SESSIONS_PREFIX - 1,
     ACTOR_DIGITS_MAX = 5,
-    HEAD_LENGTH = 3 + 2 * EVENT_ID_KEY_LENGTH + 4 * 8 + 4 * 4 + 2 * HMAC_LENGTH + 2,
-    PARTS_COUNT = 9,
+    HEAD_LENGTH = 3 + 3 * EVENT_ID_KEY_LENGTH + 4 * 8 + 4 * 4 + 2 * HMAC_LENGTH + 2,
+    PARTS_COUNT = 10,
     FILTER_HEAD_LENGTH = 1 + 4 + EVENT_ID_KEY_LENGTH,
     PART_HEAD_LENGTH = 4,
 };
@@ -162,11 +163,42 @@ struct record_filter record_filter_next(struct bytes *rest)
     return filter;
 }
 
+int record_witness_append(struct buffer *out, const struct record_witness *witness)
+{
+    assert(witness->receipts.length % RECEIPT_LENGTH == 0);
+    int err =
+        buffer_reserve(out, EVENT_ID_KEY_LENGTH + PART_HEAD_LENGTH + witness->receipts.length);
+    if (err) {
+        return err;
+    }
+    uint8_t *at = put_part(put_id(out->data + out->length, witness->connection), witness->receipts);
+    out->length = (size_t)(at - out->data);
+    return 0;
+}
+
+static struct record_witness take_witness(struct part_reader *reader)
+{
+    struct record_witness witness = {.connection = take_id(reader)};
+    witness.receipts = take_part(reader);
+    reader->has_failed |= witness.receipts.length % RECEIPT_LENGTH != 0;
+    return witness;
+}
+
+struct record_witness record_witness_next(struct bytes *rest)
+{
+    struct part_reader reader = {.rest = *rest};
+    struct record_witness witness = take_witness(&reader);
+    assert(!reader.has_failed);
+    *rest = reader.rest;
+    return witness;
+}
+
 static uint8_t *put_head(uint8_t *at, const struct session_record *record)
 {
     *at++ = RECORD_VERSION;
     *at++ = (uint8_t)record->state;
-    *at++ = record->is_clean_start || record->state == RECORD_DELETED ? FLAG_CLEAN_START : 0;
+    *at++ = (record->is_clean_start || record->state == RECORD_DELETED ? FLAG_CLEAN_START : 0) |
+            (record->is_witness ? FLAG_WITNESS : 0);
     at = put_id(put_id(at, record->connection), record->clean_start);
     at = put_number(at, record->nonce, 8);
     at = put_number(at, record->connected_ms, 8);
@@ -178,7 +210,7 @@ static uint8_t *put_head(uint8_t *at, const struct session_record *record)
     at = put_number(at, record->filters_count, 4);
     at = put_bytes(at, bytes_of(record->login.token_hash, HMAC_LENGTH));
     at = put_bytes(at, bytes_of(record->login.rights_hash, HMAC_LENGTH));
-    return put_number(at, record->first_packet_id, 2);
+    return put_id(put_number(at, record->first_packet_id, 2), record->forgotten);
 }
 
 static struct bytes vector_or_empty(struct bytes encoded)
@@ -203,6 +235,7 @@ int session_record_append(struct buffer *out, const struct session_record *recor
         record->filters,
         record->receipts,
         record->deliveries,
+        record->witnesses,
     };
     size_t length = HEAD_LENGTH;
     for (size_t i = 0; i < PARTS_COUNT; i++) {
@@ -235,7 +268,7 @@ static bool take_head(struct part_reader *reader, struct event_id id, struct ses
     uint64_t state = take_number(reader, 1);
     uint64_t flags = take_number(reader, 1);
     if (reader->rest.length < HEAD_LENGTH - 3 || version != RECORD_VERSION ||
-        state > RECORD_DELETED || flags > FLAG_CLEAN_START) {
+        state > RECORD_REPEAT || flags > (FLAG_CLEAN_START | FLAG_WITNESS)) {
         return false;
     }
     record->state = (enum record_state)state;
@@ -255,6 +288,8 @@ static bool take_head(struct part_reader *reader, struct event_id id, struct ses
     put_bytes(record->login.token_hash, take_bytes(reader, HMAC_LENGTH));
     put_bytes(record->login.rights_hash, take_bytes(reader, HMAC_LENGTH));
     record->first_packet_id = (uint16_t)take_number(reader, 2);
+    record->forgotten = take_id(reader);
+    record->is_witness = flags & FLAG_WITNESS;
     return !reader->has_failed;
 }
 
@@ -275,6 +310,15 @@ static bool are_filters(struct bytes filters, uint32_t count)
         }
     }
     return reader.rest.length == 0;
+}
+
+static bool are_witnesses(struct bytes witnesses)
+{
+    struct part_reader reader = {.rest = witnesses};
+    while (reader.rest.length > 0 && !reader.has_failed) {
+        (void)take_witness(&reader);
+    }
+    return !reader.has_failed;
 }
 
 // The node produces a will without asking for rights, so it may reach no other system name.
@@ -314,11 +358,13 @@ int session_record_decode(const struct event *event, struct event_id id, uint64_
     record.filters = take_part(&reader);
     record.receipts = take_part(&reader);
     record.deliveries = take_part(&reader);
+    record.witnesses = take_part(&reader);
     if (reader.has_failed || reader.rest.length > 0 ||
         record.client_id.length > CLIENT_ID_BYTES_MAX || !utf8_is_valid(record.client_id) ||
         !is_will(record.will, record.will_events) || !is_vector(record.cursor) ||
         !is_vector(record.seen) || !are_filters(record.filters, record.filters_count) ||
-        record.receipts.length % RECEIPT_LENGTH != 0 ||
+        record.receipts.length % RECEIPT_LENGTH != 0 || !are_witnesses(record.witnesses) ||
+        (record.state == RECORD_REPEAT && record.receipts.length != RECEIPT_LENGTH) ||
         record.deliveries.length % EVENT_ID_KEY_LENGTH != 0) {
         return ERR_INVALID;
     }

@@ -40,6 +40,9 @@ enum record_state {
     RECORD_ENDED = 1,
     RECORD_WILL_SENT = 2, // it has ended, and the same produce has its will
     RECORD_DELETED = 3,   // by an operator; such a record is a clean start without an expiry
+    // Not a session's state, but a message that may be a repeat, under a key of its own. `will` has
+    // the message, `receipts` its receipt, and `connection` is the connection that has taken it.
+    RECORD_REPEAT = 4,
 };
 
 // Its views point into the event.
@@ -70,9 +73,25 @@ struct session_record {
     uint16_t first_packet_id; // of `deliveries`, less 1
     struct bytes deliveries;  // an event's id as a key for each packet id; zeros: it is not open
     struct bytes receipts;    // RECEIPT_LENGTH bytes for each open packet id of QoS 2
+    // The connection has left an exchange of QoS 2 open, or may have ended an earlier connection's.
+    bool is_witness;
+    struct bytes witnesses;    // for record_witness_next: this node's earlier ones, newest first
+    struct event_id forgotten; // the newest witness that `witnesses` lacks; may be none
 };
 
-enum { RECEIPT_LENGTH = 10 }; // the packet id and the message's hash, big-endian
+// A receipt is the packet id and the message's hash, big-endian, and then a byte that is 1 if this
+// connection has taken the message, or 0 if it has inherited the receipt.
+enum { RECEIPT_KEY_LENGTH = 10, RECEIPT_LENGTH = 11 };
+
+struct record_witness {
+    struct event_id connection;
+    struct bytes receipts; // of its last record
+};
+
+int record_witness_append(struct buffer *out, const struct record_witness *witness) MUST_CHECK;
+
+// Takes the next witness off *rest, which begins as `witnesses` of a decoded record.
+struct record_witness record_witness_next(struct bytes *rest);
 
 struct record_filter {
     struct bytes text;

@@ -165,14 +165,6 @@ static bool is_will_due(const struct device *device, const struct session_record
            session_may_publish(device->session, earlier->will);
 }
 
-// An outdated receipt could swallow a new message, so a node that may be behind trusts only its
-// own.
-static bool trusts_receipts(const struct device *device, const struct session_record *earlier)
-{
-    return earlier->id.actor == service_actor(device_service(device)) ||
-           !session_may_lack_events(device->session);
-}
-
 // The will is stored before the first record, so "offline" comes before the device's "online".
 static int succeed_connection(struct device *device, const struct session_record *earlier)
 {
@@ -188,9 +180,8 @@ static int succeed_connection(struct device *device, const struct session_record
     if (device->has_session && records_inherit_window(device, earlier)) {
         return ERR_MEMORY;
     }
-    return device->has_session && trusts_receipts(device, earlier)
-               ? receipts_inherit(&device->publishing.receipts, earlier->receipts)
-               : 0;
+    return device->has_session ? receipts_inherit(&device->publishing.receipts, earlier->receipts)
+                               : 0;
 }
 
 bool admission_expects_ending(const struct device *device)

@@ -60,6 +60,15 @@ struct broker {
         struct instant at; // it goes on no earlier
     } recovery;
 
+    // Waits until the node has all records that can decide its repeats (repeats.h).
+    struct {
+        uint64_t settled_counter; // the repeats up to here can be decided
+        uint64_t awaited_counter; // the wait is for those up to here; 0: no wait is open
+        uint64_t frontier;        // that ends the wait; 0: it is not chosen yet
+        struct instant at;
+        uint32_t devices_count; // that are deciding repeats
+    } repeats;
+
     uint32_t mark; // the high half of its devices' nonces
     uint32_t devices_made;
     struct mqtt_shared *shared;

@@ -6,6 +6,7 @@
 #include "server/frontend/mqtt/device_turn.h"
 #include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/recovery.h"
+#include "server/frontend/mqtt/repeats.h"
 #include "server/session/node_facts.h"
 #include "server/session/readiness.h"
 
@@ -117,6 +118,7 @@ static void serve_own(struct broker *broker)
         end_await(broker);
         return;
     }
+    repeats_advance(broker);
     recovery_advance(broker);
     watch_records(broker);
     await_members(broker);

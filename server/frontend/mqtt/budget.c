@@ -16,7 +16,7 @@ static size_t share_of(const struct broker *broker, enum budget_kind kind)
 
 static size_t held_bytes(const struct device *device)
 {
-    size_t bytes = 0;
+    size_t bytes = device->records.repeat ? device->records.repeat->length : 0;
     for (struct list_node *link = device->records.held.next; link != &device->records.held;
          link = link->next) {
         bytes += container_of(link, struct held_record, link)->length;

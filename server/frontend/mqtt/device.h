@@ -31,6 +31,7 @@ struct publishing {
     uint32_t events_count;
     struct buffer answers;  // to be sent when these events are stored
     uint32_t subacks_count; // among them
+    bool has_repeats;       // see repeats.h
     bool is_saturated;
     uint64_t batches_count;   // submitted so far
     struct list_node batches; // not answered, in order
@@ -79,7 +80,10 @@ struct records {
     uint32_t reads_count;
     bool is_read_outdated;
     struct version_vector loaded;
-    struct list_node held; // the records that cannot be judged yet, one for each actor
+    struct list_node held;   // the records that cannot be judged yet, one for each actor
+    struct buffer witnesses; // these two as in session_record
+    struct event_id forgotten;
+    struct held_record *repeat; // that a recovered device decides; usually NULL
     enum record_need need;
     struct instant due;
     uint64_t renew_ms; // by the wall clock

@@ -10,6 +10,7 @@
 #include "server/frontend/mqtt/ending.h"
 #include "server/frontend/mqtt/publishing.h"
 #include "server/frontend/mqtt/records.h"
+#include "server/frontend/mqtt/repeats.h"
 #include "server/frontend/mqtt/retained.h"
 #include "server/session/node_facts.h"
 #include "server/session/readiness.h"
@@ -85,6 +86,7 @@ void device_free(struct device *device)
         hash_table_remove(&broker->devices, &device->node);
     }
     broker->recovery.devices_count -= is_recovered(device);
+    broker->repeats.devices_count -= device->records.repeat != NULL;
     list_remove(&device->link);
     list_remove(&device->await_link);
     timer_clear(service_timers(broker->service), &device->timer);
@@ -185,7 +187,9 @@ static void wait_for_successor(struct device *device)
 
 static void end_load(struct device *device)
 {
-    if (is_recovered(device) && atomic_load(registrations_of(device)) > 0) {
+    if (device->records.repeat) {
+        repeats_decide(device);
+    } else if (is_recovered(device) && atomic_load(registrations_of(device)) > 0) {
         device->state = DEVICE_WAITING;
     } else if (is_recovered(device)) {
         ending_recover(device);

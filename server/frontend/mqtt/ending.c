@@ -123,7 +123,7 @@ static int adopt_record(struct device *device, const struct session_record *own,
     device->will_delay_s = own->will_delay_s;
     device->ended_ms = ending_latest_ms(device->broker, own, now_ms);
     if (buffer_append(&device->will, own->will) || records_inherit_window(device, own) ||
-        receipts_inherit(&device->publishing.receipts, own->receipts)) {
+        receipts_adopt(&device->publishing.receipts, own)) {
         return ERR_MEMORY;
     }
     return records_absorb(device, true);

@@ -11,6 +11,7 @@
 #include "proto/model/access/rights.h"
 #include "server/frontend/mqtt/message.h"
 #include "server/frontend/mqtt/record_writing.h"
+#include "server/frontend/mqtt/repeats.h"
 #include "server/session/access/access.h"
 #include "server/session/node_facts.h"
 #include "server/session/produce/refusals.h"
@@ -29,6 +30,7 @@ struct batch {
     uint64_t number;
     uint32_t subacks_count;
     bool has_messages;
+    bool has_repeats;
     bool has_record;
     bool is_optional; // it has only a record on which nothing depends
     size_t answers_length;
@@ -47,6 +49,7 @@ static void drop_next(struct publishing *publishing)
     buffer_deinit(&publishing->answers);
     publishing->events_count = 0;
     publishing->subacks_count = 0;
+    publishing->has_repeats = false;
     publishing->is_saturated = false;
 }
 
@@ -191,6 +194,7 @@ static struct batch *batch_new(const struct publishing *publishing, bool has_rec
     *batch = (struct batch){.number = publishing->batches_count + 1,
                             .subacks_count = publishing->subacks_count,
                             .has_messages = publishing->events_count > 0,
+                            .has_repeats = publishing->has_repeats,
                             .has_record = has_record,
                             .answers_length = publishing->answers.length};
     list_init(&batch->link);
@@ -262,6 +266,9 @@ void publishing_take_reply(struct device *device, const struct reply *reply)
             continue;
         }
         batch->request = 0;
+        if (batch->has_repeats) { // also after an error, whose outcome may be unknown
+            repeats_await(device->broker);
+        }
         bool is_first = batch->has_record && event_id_is_none(device->records.connection);
         if (reply->kind == REPLY_PRODUCED && is_first) {
             note_first_record(device, &reply->produced);
@@ -354,6 +361,30 @@ static bool add_message(struct device *device, const struct packet *packet)
     return count >= 0;
 }
 
+// Like add_message, for a message that may be a repeat. If it is published later, it must not
+// replace a newer retained value.
+static bool add_repeat(struct device *device, const struct packet *packet, uint64_t hash)
+{
+    struct publishing *publishing = &device->publishing;
+    struct mqtt_message message = packet->publish.message;
+    message.is_retained = false;
+    __attribute__((cleanup(buffer_deinit))) struct buffer event = {0};
+    struct mqtt_refusal refusal;
+    int count = publishing_translate(device, &message, &event, &refusal);
+    if (count == ERR_INVALID) {
+        refuse_message(device, packet, &refusal);
+        return false;
+    }
+    if (count < 0 || (count > 0 && repeats_append(device, packet->id, hash, buffer_bytes(&event),
+                                                  &publishing->events))) {
+        device_close_for_memory(device);
+        return false;
+    }
+    publishing->events_count += (uint32_t)count;
+    publishing->has_repeats = true;
+    return true;
+}
+
 static void note_receipts_changed(struct device *device)
 {
     if (device_is_persistent(device)) {
@@ -366,7 +397,10 @@ static void take_exactly_once(struct device *device, const struct packet *packet
     struct publishing *publishing = &device->publishing;
     const struct mqtt_message *message = &packet->publish.message;
     uint64_t hash = hash64_keyed(message->payload, hash64(message->topic));
-    if (receipts_have(&publishing->receipts, packet->id, hash, packet->publish.is_repeat)) {
+    const bool is_repeat = packet->publish.is_repeat;
+    enum receipt_match match = receipts_match(&publishing->receipts, packet->id, hash, is_repeat);
+    if (match == RECEIPT_OWN ||
+        (match == RECEIPT_INHERITED && !service_has_other_members(device_service(device)))) {
         answer_later(device, PACKET_PUBREC, packet->id, CODE_SUCCESS, NULL);
         return;
     }
@@ -376,9 +410,11 @@ static void take_exactly_once(struct device *device, const struct packet *packet
             "the client has more open messages than the Receive Maximum in CONNACK allows");
         return;
     }
-    if (receipts_add(&publishing->receipts, packet->id, hash, publishing->batches_count + 1)) {
+    if (receipts_add(&publishing->receipts, packet->id, hash, is_repeat,
+                     publishing->batches_count + 1)) {
         device_close_for_memory(device);
-    } else if (add_message(device, packet)) {
+    } else if (match == RECEIPT_INHERITED ? add_repeat(device, packet, hash)
+                                          : add_message(device, packet)) {
         note_receipts_changed(device);
         answer_later(device, PACKET_PUBREC, packet->id, CODE_SUCCESS, NULL);
     } else {
@@ -416,9 +452,7 @@ int publishing_take_pubrel(struct device *device, const struct packet *packet)
         return DEVICE_BUSY;
     }
     bool is_known = receipts_remove(&device->publishing.receipts, packet->id);
-    if (is_known) {
-        note_receipts_changed(device);
-    }
+    note_receipts_changed(device); // another node may have the receipt
     answer_later(device, PACKET_PUBCOMP, packet->id,
                  is_known ? CODE_SUCCESS : CODE_PACKET_ID_NOT_FOUND, NULL);
     return 0;

@@ -3,6 +3,7 @@
 #include <sys/param.h>
 
 #include "server/frontend/mqtt/reader_quota.h"
+#include "server/frontend/mqtt/witnesses.h"
 #include "server/session/node_facts.h"
 
 #define DAY_MS ((int64_t)24 * 3600 * 1000)
@@ -110,6 +111,7 @@ int record_append(struct device *device, struct buffer *out)
     if (!reader_quota_allows_growth(device)) { // its open deliveries then get new packet ids
         record.deliveries = record.receipts = bytes_of(NULL, 0);
     }
+    witnesses_describe(device, now_ms, &record);
     return session_record_append(out, &record, &records->key, service_actor(service), now_ms);
 }
 

@@ -12,6 +12,7 @@
 #include "server/frontend/mqtt/login.h"
 #include "server/frontend/mqtt/record_writing.h"
 #include "server/frontend/mqtt/subscribing.h"
+#include "server/frontend/mqtt/witnesses.h"
 #include "server/session/node_facts.h"
 #include "server/session/record_age.h"
 
@@ -20,6 +21,24 @@ enum { READS_MAX = 4 };
 static struct held_record *held_of(struct list_node *link)
 {
     return container_of(link, struct held_record, link);
+}
+
+struct held_record *held_record_new(const struct mqtt_event *read)
+{
+    struct bytes encoded = read->event.encoded;
+    struct held_record *held = malloc(sizeof *held + encoded.length);
+    if (!held) {
+        return NULL;
+    }
+    held->length = encoded.length;
+    memcpy(held->event, encoded.data, encoded.length);
+    encoded.data = held->event;
+    struct event copy;
+    event_next_trusted(&encoded, &copy);
+    int err = session_record_decode(&copy, read->id, read->timestamp_ms, &held->record);
+    assert(err == 0);
+    list_init(&held->link);
+    return held;
 }
 
 static void drop_held(struct records *records)
@@ -35,6 +54,8 @@ void records_deinit(struct device *device)
 {
     mqtt_reader_close(&device->records.reader, device->session);
     version_vector_deinit(&device->records.loaded);
+    buffer_deinit(&device->records.witnesses);
+    free(device->records.repeat);
     drop_held(&device->records);
 }
 
@@ -88,21 +109,12 @@ void records_take(struct device *device, const struct mqtt_event *read)
         record.nonce == records->nonce) {
         return;
     }
-    struct bytes encoded = read->event.encoded;
-    bool is_allowed = budget_allows(device, BUDGET_RECORDS, encoded.length);
-    struct held_record *held = is_allowed ? malloc(sizeof *held + encoded.length) : NULL;
+    bool is_allowed = budget_allows(device, BUDGET_RECORDS, read->event.encoded.length);
+    struct held_record *held = is_allowed ? held_record_new(read) : NULL;
     if (!held) {
         device_close_for_memory(device);
         return;
     }
-    held->length = encoded.length;
-    memcpy(held->event, encoded.data, encoded.length);
-    encoded.data = held->event;
-    struct event copy;
-    event_next_trusted(&encoded, &copy);
-    int err = session_record_decode(&copy, read->id, read->timestamp_ms, &held->record);
-    assert(err == 0);
-    list_init(&held->link);
     hold_record(records, held);
     budget_count(device);
 }
@@ -217,10 +229,15 @@ static int pass_over(struct device *device, const struct session_record *record)
 int records_absorb(struct device *device, bool resumes)
 {
     const struct session_record *record = NULL;
+    int err = 0;
     while ((record = records_next_held(device, record)) != NULL) {
         note_lineage(device, record);
+        if (record->id.actor == service_actor(device_service(device))) {
+            err = witnesses_take_over(&device->records, record);
+        }
     }
-    int err = 0;
+    // A client that gets no session forgets its open exchanges.
+    device->publishing.receipts.has_ended_earlier |= !resumes && device_is_persistent(device);
     if (resumes && (merge_held(device, true) || merge_held(device, false) ||
                     filter_set_catch_up(&device->filters))) {
         err = ERR_MEMORY;

@@ -11,6 +11,9 @@ struct held_record {
     uint8_t event[];
 };
 
+// Copies a sound record. The caller frees the result. NULL: no memory.
+struct held_record *held_record_new(const struct mqtt_event *read);
+
 void records_deinit(struct device *device);
 
 // Reads the session's records, if that has not begun. Returns whether all of them are held.
@@ -27,7 +30,7 @@ const struct session_record *records_next_held(const struct device *device,
                                                const struct session_record *record);
 
 // Takes over the filters of the held records that the device's login may continue, or discards
-// them. Then it holds no records. ERR_MEMORY.
+// them. It keeps the witnesses of this node's record. Then it holds no records. ERR_MEMORY.
 int records_absorb(struct device *device, bool resumes) MUST_CHECK;
 
 // Continues the packet ids of that record. ERR_MEMORY.

@@ -7,6 +7,7 @@
 
 #include "server/frontend/mqtt/device_turn.h"
 #include "server/frontend/mqtt/ending.h"
+#include "server/frontend/mqtt/repeats.h"
 #include "server/session/node_facts.h"
 
 enum {
@@ -52,6 +53,9 @@ static bool is_wanted(struct broker *broker, const struct session_record *record
     if (!is_of_this_loop(broker, record)) {
         return false;
     }
+    if (record->state == RECORD_REPEAT) {
+        return true;
+    }
     if (record->state == RECORD_CONNECTED) {
         return broker->recovery.from_ms == RECOVER_ALL;
     }
@@ -77,7 +81,8 @@ static int recover_record(struct broker *broker, const struct mqtt_event *read)
     struct session_key key;
     if (session_record_decode(&read->event, read->id, read->timestamp_ms, &record) ||
         !session_key_of_name(read->event.name, &key) || !is_wanted(broker, &record) ||
-        has_device(broker, &key, &record)) {
+        has_device(broker, &key, &record) ||
+        (record.state == RECORD_REPEAT && !repeats_is_due(broker, &record))) {
         return 0;
     }
     struct device *device = device_new(broker);
@@ -89,6 +94,7 @@ static int recover_record(struct broker *broker, const struct mqtt_event *read)
     device->records.is_kept = true;
     device->records.key = key;
     if (device_set_identity(device, record.client_id, record.address, &record.login) ||
+        (record.state == RECORD_REPEAT && repeats_take(device, read)) ||
         broker_open_session(broker, device, &device->session)) {
         device_free(device);
         return ERR_MEMORY;
@@ -179,6 +185,11 @@ static void continue_search(struct broker *broker)
 void recovery_advance(struct broker *broker)
 {
     bool is_searching = mqtt_reader_is_open(&broker->recovery.reader);
+    if (!is_searching && broker->recovery.next_ms != UINT64_MAX &&
+        broker->repeats.devices_count > 0) {
+        broker_postpone(broker, &broker->recovery.at,
+                        PAUSE_MS); // it would find their repeats again
+    }
     if ((is_searching || broker->recovery.next_ms != UINT64_MAX) &&
         broker_is_time(broker, broker->recovery.at)) {
         (is_searching ? continue_search : begin_search)(broker);

@@ -128,7 +128,7 @@ static bool is_at_rest(struct world *world)
             return false;
         }
     }
-    return check_is_converged(world);
+    return check_is_converged(world) && !device_book_find_debt(world->device_book, &why);
 }
 
 // A subscription or a will is as safe as any event. If its record is lost, the device begins anew.
@@ -158,12 +158,15 @@ bool serving_come_to_rest(struct world *world)
         check_retained_values(world);
         return !world->violation.check;
     }
+    struct reason why;
     for (unsigned i = 0; i < DEVICES; i++) {
-        struct reason why;
         const char *check = find_unrest(&devices->devices[i], &why);
         if (check) {
             world_violation(world, check, "%d ms after healing, %s", QUIET_MS + REST_MS, why.text);
         }
+    }
+    if (check_is_converged(world) && device_book_find_debt(world->device_book, &why)) {
+        world_violation(world, "once", "%d ms after healing, %s", QUIET_MS + REST_MS, why.text);
     }
     check_convergence_failed(world, QUIET_MS + REST_MS);
     return false;

@@ -253,6 +253,9 @@ static bool find_stale_value(struct session_view *view, struct reason *why_out)
     for (uint8_t topic = 0; topic < TOPICS_COUNT; topic++) {
         uint32_t value = view->has_values >> topic & 1 ? view->values[topic] : NO_MESSAGE;
         uint32_t newest = topics >> topic & 1 ? device_book_newest(view->book, topic) : value;
+        if (value != NO_MESSAGE && view->book->messages[value].has_plain_copy) {
+            continue; // the device cannot tell that copy from a value
+        }
         if (value != newest) {
             (void)reason_set(why_out, 0,
                              "device %u at m%u has message %d as the value of %s, but message %d "

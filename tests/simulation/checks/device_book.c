@@ -1,5 +1,4 @@
-// A message's payload is its number. The records of sessions are not decoded: only their names and
-// the client ids in them matter here.
+// A message's payload is its number.
 #include "tests/simulation/checks/device_book.h"
 
 #include <assert.h>
@@ -7,6 +6,7 @@
 #include <stdlib.h>
 
 #include "proto/model/events/event.h"
+#include "proto/model/mqtt/session_record.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
 
@@ -37,6 +37,7 @@ void device_book_free(struct device_book *book)
     free(book->messages);
     free(book->stored);
     free(book->records);
+    free(book->repeats);
     free(book);
 }
 
@@ -46,6 +47,7 @@ uint32_t device_book_add(struct device_book *book, struct device_message message
 {
     assert(message.device <= DEVICES && message.topic < TOPICS_COUNT && message.qos <= 2);
     store_be32(message.payload, book->messages_count);
+    message.rounds = 1;
     message.moves = book->moves[message.device];
     message.sent_ns = book->world->schedule.now.ns;
     book->messages = memory_grow(book->messages, &book->messages_capacity, book->messages_count + 1,
@@ -54,10 +56,30 @@ uint32_t device_book_add(struct device_book *book, struct device_message message
     return book->messages_count++;
 }
 
+void device_book_renew(struct device_book *book, uint32_t number)
+{
+    assert(number < book->messages_count && book->messages[number].qos == 2);
+    book->messages[number].rounds++;
+    book->messages[number].is_in_round = false;
+}
+
+// The receipt is in the same produce as the message.
+void device_book_carry(struct device_book *book, uint32_t number, const struct machine *machine)
+{
+    assert(number < book->messages_count && machine->is_up);
+    struct device_message *message = &book->messages[number];
+    message->was_missed |= message->stored_count < message->rounds ||
+                           !version_vector_covers(&machine->store->published.vector,
+                                                  book->stored[message->last_stored].id);
+}
+
 struct control_message device_book_send(struct device_book *book, uint32_t number, unsigned machine)
 {
     assert(number < book->messages_count);
     struct device_message *message = &book->messages[number];
+    const bool is_repeat = message->is_in_round;
+    message->is_in_round = true;
+    message->attempts++;
     message->machines |= 1U << machine;
     world_trace(book->world, message->role == MESSAGE_WILL ? "will" : "publish", number,
                 message->topic, message->qos + 10U * message->is_retained);
@@ -66,7 +88,7 @@ struct control_message device_book_send(struct device_book *book, uint32_t numbe
         .payload = bytes_of(message->payload, sizeof message->payload),
         .qos = message->qos,
         .is_retained = message->is_retained,
-        .is_repeat = message->attempts++ > 0,
+        .is_repeat = is_repeat,
     };
 }
 
@@ -116,6 +138,7 @@ void device_book_answer(struct device_book *book, uint32_t number, unsigned mach
         message->state = message->attempts == 1 ? PRODUCE_REFUSED : PRODUCE_UNKNOWN;
     } else {
         message->state = PRODUCE_ACKED;
+        message->acked_rounds++;
     }
     if (message->state == PRODUCE_ACKED && message->stored_count > 0) {
         acknowledge(book, number, machine);
@@ -201,8 +224,7 @@ static void check_lifetime(const struct device_book *book, struct event_id id,
     }
 }
 
-// A node that lacks a link to any member does not trust another node's open packet ids. The device
-// may have reused one at that member, and a repeat is better than a loss.
+// Without a fault, a node has the receipts of all other nodes before it accepts a device.
 static bool may_lack_receipt(const struct device_book *book, const struct device_message *message,
                              const struct machine *writer)
 {
@@ -214,7 +236,8 @@ static bool may_lack_receipt(const struct device_book *book, const struct device
                      (writer->is_up &&
                       device_book_has_late_record(book, message->device, writer, message->sent_ns));
     return (earlier->machine == writer->index && writer->disk_life != earlier->disk_life) ||
-           (has_moved && !health_are_all_sound(world, writer->index, message->sent_ns));
+           ((message->was_missed || book->has_forgotten[message->device]) && has_moved &&
+            !health_are_all_sound(world, writer->index, message->sent_ns));
 }
 
 static void check_stored(struct device_book *book, const struct machine *writer, struct event_id id,
@@ -226,7 +249,8 @@ static void check_stored(struct device_book *book, const struct machine *writer,
         world_violation(book->world, "durability",
                         "message %u was refused, and is stored as %" PRIu64 ".%u", number,
                         id.counter, id.actor);
-    } else if (message->role != MESSAGE_WILL && message->qos == 2 && message->stored_count > 0) {
+    } else if (message->role != MESSAGE_WILL && message->qos == 2 &&
+               message->stored_count >= message->rounds) {
         is_too_often |= !may_lack_receipt(book, message, writer);
         exception_note(book->world, EXCEPTION_RECEIPT_UNKNOWN);
     }
@@ -247,7 +271,13 @@ static void take_message(struct device_book *book, const struct machine *writer,
     struct device_message *message =
         stored.message == NO_MESSAGE ? NULL : &book->messages[stored.message];
     world_trace(book->world, "message", stored.message, stored.id.counter, stored.id.actor);
-    stored.is_retained = !message || message->is_retained;
+    if (message && message->is_retained && !stored.is_retained) {
+        message->has_plain_copy = true;
+        if (message->stored_count == 0) {
+            world_violation(book->world, "retained", "message %u loses its retain flag",
+                            stored.message);
+        }
+    }
     stored.produce = history_new_produce(history, writer->index, writer->life, NAME_SYSTEM, 1);
     history->produces[stored.produce].first = stored.id;
     history->produces[stored.produce].stored = 1;
@@ -263,14 +293,62 @@ static void take_message(struct device_book *book, const struct machine *writer,
     book->stored[book->stored_count++] = stored;
 }
 
-static void take_record(struct device_book *book, struct event_id id, struct bytes data)
+static void take_decision(struct device_book *book, const char *name, struct event_id id)
 {
+    for (uint32_t i = 0; i < book->repeats_count; i++) {
+        book->repeats[i].decision = book->repeats[i].name == name ? id : book->repeats[i].decision;
+    }
+}
+
+static void take_state(struct device_book *book, const struct machine *writer, uint8_t device,
+                       const struct session_record *record)
+{
+    world_trace(book->world, "record", device, record->id.counter, record->id.actor);
+    book->records = memory_grow(book->records, &book->records_capacity, book->records_count + 1,
+                                sizeof *book->records);
+    book->records[book->records_count++] = (struct stored_record){record->id, device};
+    book->has_forgotten[device] |= !event_id_is_none(record->forgotten);
+    // An abandoned CONNECT that is served late hides the receipts that its node lacks.
+    bool is_first = event_id_compare(record->connection, record->id) == 0;
+    bool is_stray = is_first && writer->index != book->machines[device];
+    for (uint32_t i = 0; is_stray && i < book->messages_count; i++) {
+        struct device_message *message = &book->messages[i];
+        message->was_missed |= message->device == device && message->acked_rounds < message->rounds;
+    }
+    // A later connection beyond a cut can get a lower id. It then seems to have ended the exchange.
+    for (uint32_t i = 0; is_first && i < book->repeats_count; i++) {
+        struct device_message *message = &book->messages[book->repeats[i].message];
+        message->was_missed |=
+            message->device == device && event_id_compare(record->id, book->repeats[i].id) < 0;
+    }
+}
+
+static void take_record(struct device_book *book, const struct machine *writer, struct event_id id,
+                        const char *name, const struct event *event)
+{
+    struct session_record record;
+    if (session_record_decode(event, id, 0, &record)) {
+        world_violation(book->world, "identity", "the record %s is not sound", name);
+        return;
+    }
+    if (record.state == RECORD_REPEAT) {
+        struct event kept;
+        event_next_trusted(&record.will, &kept);
+        const uint32_t number = load_be32(kept.data.data);
+        world_trace(book->world, "undecided", number, id.counter, id.actor);
+        book->repeats = memory_grow(book->repeats, &book->repeats_capacity, book->repeats_count + 1,
+                                    sizeof *book->repeats);
+        book->repeats[book->repeats_count++] =
+            (struct stored_repeat){.id = id, .name = name, .message = number};
+        return;
+    }
+    if (record.state == RECORD_ENDED && record.ended_ms == 0) {
+        take_decision(book, name, id);
+        return;
+    }
     for (uint8_t device = 0; device < DEVICES; device++) {
-        if (memmem(data.data, data.length, DEVICE_IDS[device], strlen(DEVICE_IDS[device]))) {
-            world_trace(book->world, "record", device, id.counter, id.actor);
-            book->records = memory_grow(book->records, &book->records_capacity,
-                                        book->records_count + 1, sizeof *book->records);
-            book->records[book->records_count++] = (struct stored_record){id, device};
+        if (bytes_equal(record.client_id, bytes_of_text(DEVICE_IDS[device]))) {
+            take_state(book, writer, device, &record);
         }
     }
 }
@@ -291,10 +369,14 @@ void device_book_take(struct device_book *book, const struct machine *writer, st
     }
     added->device_name = intern_name(book, event->name);
     if (added->kind == KIND_RECORD) {
-        take_record(book, id, event->data);
+        take_record(book, writer, id, added->device_name, event);
     } else if (!device_book_identify(book, &read, &stored.topic, &stored.message)) {
         return;
     } else if (added->kind == KIND_MESSAGE) {
+        const struct bytes key = bytes_of_text("mqtt-retain");
+        stored.is_retained =
+            event->attributes.length > 0 &&
+            memmem(event->attributes.data, event->attributes.length, key.data, key.length);
         take_message(book, writer, stored, added);
     } else {
         check_lifetime(book, id, added,
@@ -318,6 +400,33 @@ uint32_t device_book_newest(const struct device_book *book, uint8_t topic)
         }
     }
     return newest.message;
+}
+
+// The repeats and the records of a lost disk can take a message with them.
+bool device_book_find_debt(const struct device_book *book, struct reason *why_out)
+{
+    bool has_lost_repeat = false;
+    for (uint32_t i = 0; i < book->repeats_count; i++) {
+        const struct stored_repeat *repeat = &book->repeats[i];
+        if (!device_book_is_kept(book, repeat->id)) {
+            has_lost_repeat = true;
+        } else if (event_id_is_none(repeat->decision)) {
+            (void)reason_set(why_out, 0, "the repeat %" PRIu64 ".%u is not decided",
+                             repeat->id.counter, repeat->id.actor);
+            return true;
+        }
+    }
+    for (uint32_t i = 0; i < book->messages_count && !has_lost_repeat; i++) {
+        const struct device_message *message = &book->messages[i];
+        if (message->stored_count < message->acked_rounds &&
+            !device_book_has_lost_record(book, message->device)) {
+            (void)reason_set(why_out, 0,
+                             "%u equal messages %u were acknowledged, but %u are stored",
+                             message->acked_rounds, i, message->stored_count);
+            return true;
+        }
+    }
+    return false;
 }
 
 bool device_book_has_lost_record(const struct device_book *book, unsigned device)

@@ -30,9 +30,14 @@ struct device_message {
     uint8_t payload[4];
     enum produce_state state;
     uint32_t attempts;
-    uint32_t machines; // a bit for each one that an attempt went to
-    uint32_t moves;    // of its device, before the first attempt
-    int64_t sent_ns;   // of the first attempt
+    uint32_t rounds; // how often the device has published it: equal messages share a number
+    uint32_t acked_rounds;
+    bool is_in_round;    // the next attempt has the DUP flag
+    bool was_missed;     // a node may have accepted its device without having its receipt
+    bool has_plain_copy; // it is retained, and was stored again without that flag
+    uint32_t machines;   // a bit for each one that an attempt went to
+    uint32_t moves;      // of its device, before the first attempt
+    int64_t sent_ns;     // of the first attempt
     uint32_t stored_count;
     uint32_t last_stored; // its index in `stored`
 };
@@ -50,6 +55,14 @@ struct stored_record {
     uint8_t device;
 };
 
+// A message that a node has kept because it may be a repeat.
+struct stored_repeat {
+    struct event_id id;
+    const char *name;
+    uint32_t message;
+    struct event_id decision; // may be none
+};
+
 struct device_book {
     struct world *world;
     struct device_message *messages;
@@ -61,10 +74,15 @@ struct device_book {
     struct stored_record *records;
     uint32_t records_count;
     uint32_t records_capacity;
+    struct stored_repeat *repeats;
+    uint32_t repeats_count;
+    uint32_t repeats_capacity;
     char **names; // of all these events, each once
     uint32_t names_count;
     uint32_t names_capacity;
     uint32_t moves[DEVICES + 1]; // how often each device has changed nodes
+    unsigned machines[DEVICES];  // of each device's last CONNECT
+    bool has_forgotten[DEVICES]; // a record of the device has had too many witnesses
 };
 
 struct device_book *device_book_new(struct world *world);
@@ -72,6 +90,10 @@ void device_book_free(struct device_book *book);
 
 // Returns the number of the new message.
 uint32_t device_book_add(struct device_book *book, struct device_message message);
+// The exchange of this message is complete, and its device publishes an equal message.
+void device_book_renew(struct device_book *book, uint32_t number);
+// The device sends CONNECT to this machine while the exchange of this message is open.
+void device_book_carry(struct device_book *book, uint32_t number, const struct machine *machine);
 // Notes an attempt. The result is valid until the next message is added.
 struct control_message device_book_send(struct device_book *book, uint32_t number,
                                         unsigned machine);
@@ -91,6 +113,8 @@ void device_book_take(struct device_book *book, const struct machine *writer, st
 bool device_book_is_kept(const struct device_book *book, struct event_id id);
 // Returns the retained message of this topic with the highest id among these.
 uint32_t device_book_newest(const struct device_book *book, uint8_t topic);
+// Whether a repeat is undecided, or an acknowledged message has no event of its own.
+bool device_book_find_debt(const struct device_book *book, struct reason *why_out);
 // Whether a record of the device went with a disk.
 bool device_book_has_lost_record(const struct device_book *book, unsigned device);
 // Whether the machine may have got another node's record of the device after this time.

@@ -1,7 +1,7 @@
 // A device behaves like a common client library. It has one connection at a time, resends its open
 // messages in order if its session lasts, and announces itself with a retained birth message that
-// replaces its retained will. It reuses packet ids at once. A connection that it abandons stays
-// open, and the device reads nothing from it but its end.
+// replaces its retained will. It reuses packet ids at once, also for equal messages. A connection
+// that it abandons stays open, and the device reads nothing from it but its end.
 #include "tests/simulation/clients/devices.h"
 
 #include <assert.h>
@@ -302,6 +302,11 @@ static bool take_ack(struct device *device, const struct control_packet *packet)
     if (expected == CONTROL_PUBREC && packet->code < CONTROL_FAILURE) {
         flight->is_released = true;
         send_flight(device, flight, false);
+    } else if (expected == CONTROL_PUBCOMP && flight->topic < TOPICS_PLAIN &&
+               !device->all->is_resting && chance(device, 40)) {
+        device_book_renew(device_book_of(device), flight->message);
+        flight->is_released = false;
+        send_flight(device, flight, false);
     } else {
         struct flight *end = device->flights + --device->flights_count;
         memmove(flight, flight + 1, (size_t)(end - flight) * sizeof *flight);
@@ -466,7 +471,7 @@ static void connect_somewhere(struct device *device)
         return;
     }
     device_book_of(device)->moves[device->index] += machine != device->machine;
-    device->machine = machine;
+    device_book_of(device)->machines[device->index] = device->machine = machine;
     device->due_will = NO_MESSAGE;
     if (device->is_guest && (!device->token || chance(device, 10))) {
         device->token = tokens_lend(world->tokens);
@@ -493,6 +498,12 @@ static void connect_somewhere(struct device *device)
     if (is_clean) {
         session_view_doubt_all(&device->view);
         device->flights_count = 0;
+    }
+    for (unsigned i = 0; i < device->flights_count; i++) {
+        if (device->flights[i].message != NO_MESSAGE && !device->flights[i].is_released) {
+            device_book_carry(device_book_of(device), device->flights[i].message,
+                              world->machines[machine]);
+        }
     }
     world_trace(world, "connect", device->index, machine, is_clean + 2U * connection->is_lasting);
     send_connect(device);

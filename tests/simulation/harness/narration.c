@@ -121,6 +121,7 @@ static const struct sentence SENTENCES[] = {
     {"will", DETAIL, "its will is message $an"},
     {"delivery", DETAIL, "device $an gets message $bn, with QoS $cn"},
     {"message", DETAIL, "message $an is stored as $bn.$cn"},
+    {"undecided", DETAIL, "message $an may be a repeat, and is kept in $bn.$cn"},
     {"record", DETAIL, "a record of device $an is stored as $bn.$cn"},
     {"change of a group", DETAIL, "the operator changes group-$an at $cm"},
     {"about a group", DETAIL, "the log says of group-$an: $bw (counter $cn)"},

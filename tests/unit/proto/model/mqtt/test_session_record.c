@@ -11,12 +11,14 @@
 static const struct event_id ID = {70, 3};
 
 static struct buffer filters;
+static struct buffer witnesses;
 static struct buffer encoded;
 static struct event event;
 
 static void free_buffers(void)
 {
     buffer_deinit(&filters);
+    buffer_deinit(&witnesses);
     buffer_deinit(&encoded);
 }
 
@@ -26,6 +28,9 @@ static struct session_record sample_record(const char *filter_start)
         bytes_of_text("a/#"), 5, 6, {7, 8}, bytes_of_text(filter_start)};
     buffer_clear(&filters);
     ck_assert_int_eq(record_filter_append(&filters, &filter), 0);
+    const struct record_witness witness = {{40, 3}, bytes_of_text("abcdefghij\x01")};
+    buffer_clear(&witnesses);
+    ck_assert_int_eq(record_witness_append(&witnesses, &witness), 0);
     return (struct session_record){
         .client_id = bytes_of_text("abc"),
         .login = {bytes_of_text("t"), {1, [31] = 2}, {3, [31] = 4}},
@@ -45,7 +50,10 @@ static struct session_record sample_record(const char *filter_start)
         .seen = bytes_of_text("\x81\x08\x07"),
         .filters = buffer_bytes(&filters),
         .filters_count = 1,
-        .receipts = bytes_of_text("0123456789"),
+        .receipts = bytes_of_text("0123456789\x01"),
+        .is_witness = true,
+        .witnesses = buffer_bytes(&witnesses),
+        .forgotten = {30, 3},
         .first_packet_id = 12,
         .deliveries = bytes_of_text("9876543210"),
     };
@@ -91,15 +99,17 @@ START_TEST(a_record_has_the_documented_layout_and_keeps_its_fields)
     ck_assert_uint_eq(event_ttl_ms(&event), 7000);
     ck_assert(event_id_compare(decoded.id, ID) == 0 && decoded.timestamp_ms == 2001);
     static const char LAYOUT[] =
-        "01 01 00 000000000000003c0002 00000000000000320001"
+        "01 01 02 000000000000003c0002 00000000000000320001"
         "fffffffffffffffe 00000000000001f4 00000000000003e8 0000000000002328"
         "0000000a 0000000b 00000001 00000001"
         "0100000000000000000000000000000000000000000000000000000000000002"
         "0300000000000000000000000000000000000000000000000000000000000004 000c"
+        "000000000000001e0003"
         "00000003 616263 00000001 74 00000004 68657265 00000007 92a22f77c40178"
         "00000003 810102 00000003 810807"
         "0000001d 05 00000006 00000000000000070008 00000003 612f23 00000003 810109"
-        "0000000a 30313233343536373839 0000000a 39383736353433323130";
+        "0000000b 3031323334353637383901 0000000a 39383736353433323130"
+        "00000019 00000000000000280003 0000000b 6162636465666768696a01";
     assert_bytes_are(event.data, LAYOUT);
     struct bytes rest = decoded.filters;
     struct record_filter filter = record_filter_next(&rest);
@@ -107,6 +117,10 @@ START_TEST(a_record_has_the_documented_layout_and_keeps_its_fields)
     ck_assert(filter.dot.counter == 7 && filter.dot.actor == 8);
     assert_bytes_are(filter.text, "612f23");
     assert_bytes_are(filter.start, "810109");
+    rest = decoded.witnesses;
+    struct record_witness witness = record_witness_next(&rest);
+    ck_assert(rest.length == 0 && witness.connection.counter == 40);
+    assert_bytes_are(witness.receipts, "6162636465666768696a01");
 
     struct buffer first = encoded; // `decoded` points into it
     encoded = (struct buffer){0};
@@ -139,14 +153,18 @@ START_TEST(an_unsound_record_is_refused)
     struct session_record record = sample_record("\x81");
     ck_assert_int_eq(round_trip(&record, &decoded), ERR_INVALID);
     const struct session_record sound = sample_record("");
-    struct session_record unsound[] = {sound, sound, sound, sound, sound, sound, sound};
+    struct session_record unsound[] = {sound, sound, sound, sound, sound,
+                                       sound, sound, sound, sound};
     unsound[0].cursor.length--;
     unsound[1].seen = bytes_of_text("\x80\x80");
     unsound[2].filters_count++;
     unsound[3].will_events++;
     unsound[4].will = bytes_of_text("\x92\xad" ACCESS_NAMESPACE "\xc4\x01x");
     unsound[5].connection.actor = 0;
-    unsound[6].state = (enum record_state)(RECORD_DELETED + 1);
+    unsound[6].state = (enum record_state)(RECORD_REPEAT + 1);
+    unsound[7].witnesses.length--;
+    unsound[8].state = RECORD_REPEAT;
+    unsound[8].receipts.length = 0;
     for (size_t i = 0; i < sizeof unsound / sizeof unsound[0]; i++) {
         ck_assert_msg(round_trip(&unsound[i], &decoded) == ERR_INVALID, "%zu", i);
     }
