@@ -435,6 +435,7 @@ frontend_sources = files(
   'frontend/mqtt/broker.c',
   'frontend/mqtt/broker_turn.c',
   'frontend/mqtt/budget.c',
+  'frontend/mqtt/claims.c',
   'frontend/mqtt/connection.c',
   'frontend/mqtt/delivery.c',
   'frontend/mqtt/device.c',

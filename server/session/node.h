@@ -82,6 +82,7 @@ struct node {
     struct transient_rules transient;
     atomic_bool is_draining;     // told to stop: not ready any more, but still serving
     atomic_bool stops_residents; // see resident.h
+    atomic_uint resident_alerts; // likewise
     pthread_mutex_t why_lock;
     struct reason why_not;            // under why_lock
     struct alarm_set alarms;          // under why_lock: raised by threads other than the loops

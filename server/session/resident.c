@@ -47,9 +47,8 @@ void *service_take_resident_ready(struct service *service)
     return container_of(link, struct session, ready_link)->owner;
 }
 
-void node_stop_residents(struct node *node)
+static void wake_loops(struct node *node)
 {
-    atomic_store(&node->stops_residents, true);
     for (uint32_t i = 0; i < node->services_max; i++) {
         if (node->services[i]) {
             service_wake(node->services[i]);
@@ -57,9 +56,26 @@ void node_stop_residents(struct node *node)
     }
 }
 
+void node_stop_residents(struct node *node)
+{
+    atomic_store(&node->stops_residents, true);
+    wake_loops(node);
+}
+
+void service_alert_residents(struct service *service)
+{
+    atomic_fetch_add(&service->node->resident_alerts, 1);
+    wake_loops(service->node);
+}
+
 void service_turn_resident(struct service *service)
 {
     struct resident *resident = service->resident;
+    const unsigned alerts_count = atomic_load(&service->node->resident_alerts);
+    if (resident && resident->alerts_count != alerts_count) {
+        resident->alerts_count = alerts_count;
+        resident->take_alert(resident);
+    }
     if (resident && !resident->has_stopped && atomic_load(&service->node->stops_residents)) {
         resident->has_stopped = true;
         resident->wind_down(resident);

@@ -12,6 +12,9 @@ struct service;
 struct session;
 
 struct resident {
+    void (*take_alert)(struct resident *resident);
+    unsigned alerts_count; // that it has taken
+
     void (*turn)(struct resident *resident);      // some of its sessions are ready
     void (*wind_down)(struct resident *resident); // the node will shut down in a moment
     void (*free)(struct resident *resident);      // closes its sessions; nothing is in the store
@@ -38,6 +41,9 @@ void *service_take_resident_ready(struct service *service);
 
 // Makes each loop call its resident's `wind_down`, while the node still takes produces. Any thread.
 void node_stop_residents(struct node *node);
+
+// Makes each loop of the node call its resident's `take_alert`, once for several alerts.
+void service_alert_residents(struct service *service);
 
 // Gives the resident its turn if it has work, and asks for another if work is left.
 void service_turn_resident(struct service *service);

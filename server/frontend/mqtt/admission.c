@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "server/frontend/mqtt/budget.h"
+#include "server/frontend/mqtt/claims.h"
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/login.h"
 #include "server/frontend/mqtt/publishing.h"
@@ -218,7 +219,9 @@ void admission_register(struct device *device)
     }
     device->state = DEVICE_REGISTERING;
     device->records.need = RECORD_NEEDED;
-    if (!needs_record && service_is_full(device_service(device))) { // it still gets its messages
+    const bool has_record = needs_record || !service_is_full(device_service(device));
+    claims_admit(device, has_record);
+    if (!has_record) { // it still gets its messages
         record_postpone(device);
         admission_welcome(device);
     }

@@ -73,6 +73,7 @@ struct broker {
     uint32_t devices_made;
     struct mqtt_shared *shared;
     struct mqtt_shared unshared;
+    uint64_t claims_count; // that this loop has taken
     size_t filters_bytes;
     size_t budget_bytes[BUDGET_KINDS_COUNT];
     struct token_log filters_log;

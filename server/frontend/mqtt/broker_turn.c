@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "server/frontend/mqtt/claims.h"
 #include "server/frontend/mqtt/device_turn.h"
 #include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/recovery.h"
@@ -170,6 +171,11 @@ static void inherit_events(struct resident *resident)
     broker_plan_recovery(container_of(resident, struct broker, resident), RECOVER_ALL);
 }
 
+static void take_claims(struct resident *resident)
+{
+    claims_take(container_of(resident, struct broker, resident));
+}
+
 static void free_broker(struct resident *resident)
 {
     struct broker *broker = container_of(resident, struct broker, resident);
@@ -208,7 +214,8 @@ struct broker *broker_of(struct service *service, const struct mqtt_settings *se
         broker->resident = (struct resident){.turn = serve_ready,
                                              .wind_down = close_devices,
                                              .free = free_broker,
-                                             .inherit = inherit_events};
+                                             .inherit = inherit_events,
+                                             .take_alert = take_claims};
         broker->service = service;
         broker->shared = settings && settings->shared ? settings->shared : &broker->unshared;
         broker->mark = take_mark(broker);

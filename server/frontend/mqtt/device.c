@@ -136,6 +136,14 @@ void device_close_for_memory(struct device *device)
     device_close(device, CODE_BUSY, TEXT_NO_MEMORY);
 }
 
+void device_close_for_takeover(struct device *device)
+{
+    counter_add(&service_metrics(device_service(device))->mqtt_takeovers,
+                device->state == DEVICE_CONNECTED);
+    device_close(device, CODE_TAKEN_OVER,
+                 "another connection has taken over this client id: give each client its own");
+}
+
 void device_close_for_error(struct device *device, const struct reply *error)
 {
     assert(error->kind == REPLY_ERROR);

@@ -132,6 +132,7 @@ struct device {
     struct bytes client_id;
     struct bytes address;
     struct session_login login;
+    uint64_t claims_count; // at its admission (claims.h)
     uint32_t expiry_s;
     uint64_t connected_ms;
     uint64_t ended_ms; // 0: it is connected
@@ -192,6 +193,7 @@ void device_send_packets(struct device *device, int err);
 // and told to the client, unless the code is CODE_SUCCESS.
 void device_close(struct device *device, enum mqtt_code code, const char *why);
 void device_close_for_memory(struct device *device);
+void device_close_for_takeover(struct device *device);
 void device_close_for_error(struct device *device, const struct reply *error);
 
 // Returns the code for an error of the service, in a CONNACK or a DISCONNECT.

@@ -290,11 +290,8 @@ static void yield_to(struct device *device, const struct session_record *record)
         device_close(device, CODE_ADMINISTRATIVE_ACTION, "an operator has deleted this session");
         return;
     }
-    counter_add(&service_metrics(device_service(device))->mqtt_takeovers,
-                device->state == DEVICE_CONNECTED);
     device->is_superseded = true;
-    device_close(device, CODE_TAKEN_OVER,
-                 "another connection has taken over this client id: give each client its own");
+    device_close_for_takeover(device);
 }
 
 // Subscribers may get that will after the messages of this connection.

@@ -184,6 +184,20 @@ def a_full_node_still_delivers_to_its_sessions(folder):
 
 
 @slow_test
+def a_full_node_gives_a_client_id_to_one_connection(folder):
+    with small_disk(folder, 64) as disk:
+        node = Server(disk, "--io-threads", "3")
+        device = persistent(node.port, "device")
+        other = persistent(node.port, "other")
+        fill_with_file(node, disk)
+        for _ in range(4):  # only the first connection has a record
+            old, device = device, persistent(node.port, "device")
+            expect_equal(old.wait_closed().code, 0x8E, "the code for the old connection")
+            device.ping()
+        other.ping()
+
+
+@slow_test
 def the_default_expiry_spares_policies_and_stops_no_follower(folder):
     env = adjustable_env(folder)
     with Cluster(folder, 2, env=env) as cluster:  # a lone node would doubt its clock
