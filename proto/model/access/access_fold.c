@@ -350,7 +350,9 @@ int access_fold_append_held(const struct access_fold *fold, struct buffer *out)
     int err = version_vector_copy(&held, &fold->ends);
     for (uint32_t i = 0; i < fold->count && err == 0; i++) {
         struct event_id id = fold->entries[i].latest;
-        err = version_vector_raise(&held, id.actor, id.counter);
+        if (fold->entries[i].kind != ACCESS_KEYS) {
+            err = version_vector_raise(&held, id.actor, id.counter);
+        }
     }
     err = err ? err : version_vector_encode(&held, out);
     version_vector_deinit(&held);

@@ -70,7 +70,9 @@ bool access_fold_knows(const struct access_fold *fold, const struct uuid *id);
 // Returns the none id if it is unknown.
 struct event_id access_fold_latest(const struct access_fold *fold, const struct uuid *id);
 
-// Appends the encoding of a version vector that covers all events that count. ERR_MEMORY.
+// Appends the encoding of a version vector that covers all events that count, except for keys. A
+// node that lacks such an event accepts no token, which a provider's rotation must not cause.
+// ERR_MEMORY.
 int access_fold_append_held(const struct access_fold *fold, struct buffer *out) MUST_CHECK;
 
 // The next event of that kind that holds: of a token as it is now, or an ON that is not ended.

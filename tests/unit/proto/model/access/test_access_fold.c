@@ -278,10 +278,28 @@ START_TEST(the_latest_event_of_logins_holds_until_an_end)
 }
 END_TEST
 
+START_TEST(members_need_not_hold_the_keys)
+{
+    struct access_fold fold = {0};
+    struct buffer encoded = {0};
+    struct version_vector held = {0};
+    add_named(&fold, ACCESS_TRUSTED, 1, 3);
+    add_named(&fold, ACCESS_KEYS, 2, 9);
+    ck_assert_int_eq(access_fold_append_held(&fold, &encoded), 0);
+    struct bytes rest = buffer_bytes(&encoded);
+    ck_assert_int_eq(version_vector_decode(&rest, &held), 0);
+    ck_assert_uint_eq(version_vector_get(&held, 1), 3);
+    version_vector_deinit(&held);
+    buffer_deinit(&encoded);
+    access_fold_deinit(&fold);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("access_fold");
     suite_add(suite, all_nodes_come_to_the_same_table);
+    suite_add(suite, members_need_not_hold_the_keys);
     suite_add(suite, blocks_and_keys_are_not_found_by_name);
     suite_add_loop(suite, the_latest_event_of_logins_holds_until_an_end, ACCESS_TRUSTED,
                    ACCESS_KEYS + 1);
