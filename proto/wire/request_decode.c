@@ -719,11 +719,8 @@ static uint32_t unpack_tail(struct unpack *unpack, uint32_t more, struct request
 {
     uint32_t taken = 0;
     if (request->kind == REQUEST_HELLO && more >= 1) {
-        request->hello.token = unpack_bin(unpack, "token");
-        if (request->hello.token.length < TOKEN_LENGTH ||
-            request->hello.token.length > JWT_TEXT_LENGTH_MAX) {
-            unpack_fail(unpack, ERR_INVALID, "token", "has the wrong length");
-        }
+        request->hello.token =
+            unpack_bin_within(unpack, TOKEN_LENGTH, JWT_TEXT_LENGTH_MAX, "token");
         taken = 1;
     } else if (request->kind == REQUEST_PING && more >= 1) {
         request->ping.last_id = unpack_last_id(unpack);

@@ -208,13 +208,19 @@ struct bytes unpack_bin(struct unpack *unpack, const char *field)
     return take_bytes(unpack, value.number);
 }
 
-const uint8_t *unpack_bin_exact(struct unpack *unpack, size_t length, const char *field)
+struct bytes unpack_bin_within(struct unpack *unpack, size_t length_min, size_t length_max,
+                               const char *field)
 {
     struct bytes bytes = unpack_bin(unpack, field);
-    if (!unpack->err && bytes.length != length) {
+    if (!unpack->err && (bytes.length < length_min || bytes.length > length_max)) {
         unpack_fail(unpack, ERR_INVALID, field, "has the wrong length");
     }
-    return unpack->err ? NULL : bytes.data;
+    return unpack->err ? (struct bytes){0} : bytes;
+}
+
+const uint8_t *unpack_bin_exact(struct unpack *unpack, size_t length, const char *field)
+{
+    return unpack_bin_within(unpack, length, length, field).data;
 }
 
 uint32_t unpack_array(struct unpack *unpack, const char *field)

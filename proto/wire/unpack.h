@@ -43,6 +43,8 @@ uint64_t unpack_uint(struct unpack *unpack, uint64_t max, const char *field);
 
 struct bytes unpack_text(struct unpack *unpack, const char *field); // str
 struct bytes unpack_bin(struct unpack *unpack, const char *field);
+struct bytes unpack_bin_within(struct unpack *unpack, size_t length_min, size_t length_max,
+                               const char *field);
 
 // A bin of exactly `length` bytes; NULL after a failure.
 const uint8_t *unpack_bin_exact(struct unpack *unpack, size_t length, const char *field);
