@@ -100,20 +100,6 @@ struct uuid access_change_draw_id(const struct access_change *change)
     return id;
 }
 
-struct bytes access_stored_keys(const struct access_fold *fold, const struct uuid *keys_id,
-                                struct event_id *id_out)
-{
-    const struct access_entry *entry = access_fold_find(fold, keys_id);
-    struct access_event event;
-    struct login_terms terms;
-    *id_out = entry ? entry->latest : (struct event_id){0};
-    if (!entry || access_event_decode(buffer_bytes(&entry->data), &event) != 0 ||
-        access_terms_of(event.rights, &terms) != 0) {
-        return (struct bytes){0};
-    }
-    return terms.keys;
-}
-
 const char *access_kind_noun(enum access_event_kind kind)
 {
     assert(kind == ACCESS_GRANTED || kind == ACCESS_TRUSTED || kind == ACCESS_RULED);

@@ -45,11 +45,6 @@ int access_event_encode_with(struct access_event event, struct access_grant gran
 // Returns a random id for a new token, ON, source, rule or block.
 struct uuid access_change_draw_id(const struct access_change *change);
 
-// Returns the key set that is stored under this access_keys_id, and the id of its event. Both are
-// empty if there is no such set.
-struct bytes access_stored_keys(const struct access_fold *fold, const struct uuid *keys_id,
-                                struct event_id *id_out);
-
 // Whether the terms are those of an issuer without fixed keys.
 static inline bool login_terms_need_fetch(const struct login_terms *source)
 {

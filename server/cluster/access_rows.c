@@ -45,15 +45,9 @@ static int append_keys_in_use(const struct access_fold *fold, const struct node 
     }
     const struct access_event row = {
         .kind = ACCESS_KEYS, .about = access_keys_id(&source->about, &terms), .name = source->name};
-    struct login_terms in_use = {.keys = terms.keys, .source_id = source->about};
-    struct event_id stored_id;
-    const struct bytes stored = access_stored_keys(fold, &row.about, &stored_id);
-    if (in_use.keys.length == 0) {
-        in_use.keys = fetched_keys_find(node, &source->about, stored_id);
-    }
-    if (in_use.keys.length == 0) {
-        in_use.keys = stored;
-    }
+    const struct login_terms in_use = {.keys =
+                                           fetched_keys_in_use(node, fold, &source->about, &terms),
+                                       .source_id = source->about};
     return append_row(row, &in_use, rows);
 }
 

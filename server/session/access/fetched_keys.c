@@ -17,12 +17,33 @@ struct fetched_set *fetched_keys_set_of(struct fetched_keys *fetched, const stru
     return NULL;
 }
 
-struct bytes fetched_keys_find(const struct node *node, const struct uuid *source,
-                               struct event_id stored)
+struct bytes access_stored_keys(const struct access_fold *fold, const struct uuid *keys_id,
+                                struct event_id *id_out)
 {
+    const struct access_entry *entry = access_fold_find(fold, keys_id);
+    struct access_event event;
+    struct login_terms terms;
+    *id_out = entry ? entry->latest : (struct event_id){0};
+    if (!entry || access_event_decode(buffer_bytes(&entry->data), &event) != 0 ||
+        access_terms_of(event.rights, &terms) != 0) {
+        return (struct bytes){0};
+    }
+    return terms.keys;
+}
+
+struct bytes fetched_keys_in_use(const struct node *node, const struct access_fold *fold,
+                                 const struct uuid *source, const struct login_terms *terms)
+{
+    if (terms->keys.length > 0 || terms->issuer.length == 0) {
+        return terms->keys;
+    }
+    const struct uuid keys_id = access_keys_id(source, terms);
+    struct event_id id;
+    const struct bytes stored = access_stored_keys(fold, &keys_id, &id);
     const struct fetched_set *set =
         node->fetched_keys ? fetched_keys_set_of(node->fetched_keys, source) : NULL;
-    return set && stored.counter <= set->counter ? buffer_bytes(&set->keys) : (struct bytes){0};
+    return set && set->keys.length > 0 && id.counter <= set->counter ? buffer_bytes(&set->keys)
+                                                                     : stored;
 }
 
 void fetched_keys_notify(void *fetched_keys)

@@ -7,8 +7,7 @@
 #include "proto/base/bytes.h"
 #include "proto/base/instant.h"
 #include "proto/base/list.h"
-#include "proto/model/cluster/uuid.h"
-#include "proto/model/events/event_id.h"
+#include "proto/model/access/access_fold.h"
 
 struct node;
 struct service;
@@ -42,12 +41,16 @@ struct fetched_set *fetched_keys_set_of(struct fetched_keys *fetched, const stru
 // Sets `has_news`, and wakes the first loop. Any thread.
 void fetched_keys_notify(void *fetched_keys);
 
-// Returns the key set that this node has fetched for the source, unless the stored set, whose event
-// has the id `stored` (none: there is no such set), is newer. Otherwise the result is empty.
-// Whoever changes a result raises `logins_version` of the fold, and publishes the access anew. The
-// first loop's thread.
-struct bytes fetched_keys_find(const struct node *node, const struct uuid *source,
-                               struct event_id stored);
+// Returns the key set that is stored under this access_keys_id, and the id of its event. Both are
+// empty if there is no such set.
+struct bytes access_stored_keys(const struct access_fold *fold, const struct uuid *keys_id,
+                                struct event_id *id_out);
+
+// Returns the key set by which this node checks the source's JWTs: its fixed keys, or else the
+// newer of this node's fetch and the stored set. It may be empty. Whoever changes a result raises
+// `logins_version` of the fold, and publishes the access anew. The first loop's thread.
+struct bytes fetched_keys_in_use(const struct node *node, const struct access_fold *fold,
+                                 const struct uuid *source, const struct login_terms *terms);
 
 // A client has named a key that the source lacks. Returns whether a fetch is under way or begins
 // now, so that the client should try again soon. Any loop's thread.

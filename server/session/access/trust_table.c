@@ -59,25 +59,6 @@ static int source_new(const struct access_entry *entry, struct bytes keys,
     return 0;
 }
 
-static struct bytes find_keys(const struct node *node, const struct access_fold *fold,
-                              const struct uuid *source, const struct login_terms *terms)
-{
-    if (terms->keys.length > 0 || terms->authority.length > 0) {
-        return terms->keys;
-    }
-    const struct uuid id = access_keys_id(source, terms);
-    const struct access_entry *stored = access_fold_find(fold, &id);
-    const struct bytes fetched =
-        fetched_keys_find(node, source, stored ? stored->latest : (struct event_id){0});
-    struct access_event event;
-    struct login_terms keys;
-    if (fetched.length > 0 || !stored || access_event_decode(buffer_bytes(&stored->data), &event) ||
-        access_terms_of(event.rights, &keys)) {
-        return fetched;
-    }
-    return keys.keys;
-}
-
 static void hash_both(struct bytes first, struct bytes second, uint8_t digest_out[HMAC_LENGTH])
 {
     struct sha256 state;
@@ -191,7 +172,7 @@ static int add_entry(struct trust_table *table, const struct trust_table *before
     table->until_ms = expires_ms < table->until_ms ? expires_ms : table->until_ms;
     if (entry->kind == ACCESS_TRUSTED) {
         return add_source(table, before, entry, &terms,
-                          find_keys(node, table->fold, &entry->id, &terms));
+                          fetched_keys_in_use(node, table->fold, &entry->id, &terms));
     }
     if (entry->kind == ACCESS_RULED) {
         table->rules[table->rules_count++] = (struct login_rule){entry->id, event.name, terms};

@@ -39,6 +39,16 @@ static bool is_stored(unsigned index, const char *key_id)
                        keys_named(key_id));
 }
 
+static bool is_in_use(unsigned index, const char *key_id)
+{
+    const struct access_event source = company(index);
+    struct login_terms terms;
+    ck_assert_int_eq(access_terms_of(source.rights, &terms), 0);
+    return bytes_equal(fetched_keys_in_use(cluster.nodes[index].node, &access_of(index)->fold,
+                                           &source.about, &terms),
+                       keys_named(key_id));
+}
+
 // As for a JWT with an unknown key.
 static bool want(unsigned index)
 {
@@ -207,15 +217,13 @@ END_TEST
 START_TEST(a_node_that_may_not_produce_uses_new_keys_and_stores_them_later)
 {
     open_with_company(2);
-    const struct uuid source = company(0).about;
     cluster_node_close(&cluster, 0);
     cluster_part(&cluster, 0, 1, true);
     fetchers[0].key_id = "k2";
     logins_open_node(0);
     cluster_pass_ms(&cluster, 100);
     ck_assert(!atomic_load(&cluster.nodes[0].node->view.may_produce));
-    ck_assert(bytes_equal(fetched_keys_find(cluster.nodes[0].node, &source, (struct event_id){0}),
-                          keys_named("k2")));
+    ck_assert(is_in_use(0, "k2"));
     ck_assert(is_stored(0, "k1"));
     part(false);
     ck_assert(is_stored(1, "k2"));
@@ -315,7 +323,6 @@ END_TEST
 START_TEST(a_node_that_only_reads_fetches_keys_too)
 {
     open_with_company(1);
-    const struct uuid source = company(0).about;
     cluster_node_close(&cluster, 0);
     cluster.nodes[0].only_reads = true;
     logins_open_node(0);
@@ -325,8 +332,7 @@ START_TEST(a_node_that_only_reads_fetches_keys_too)
     provider_publish("k3");
     logins_leap_minutes(60);
     ck_assert_uint_eq(fetchers[0].begun, 2);
-    ck_assert(bytes_equal(fetched_keys_find(cluster.nodes[0].node, &source, (struct event_id){0}),
-                          keys_named("k3")));
+    ck_assert(is_in_use(0, "k3"));
     ck_assert_uint_eq(store_clock(cluster.nodes[0].store), clock);
     logins_close();
 }
