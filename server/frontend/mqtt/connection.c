@@ -150,7 +150,11 @@ static void advance_device(struct mqtt_connection *connection)
         device_close(device, CODE_QUOTA_EXCEEDED, TOKEN_LIMIT_EXCEEDED.text);
     }
     bool was_empty = connection->output.bytes == 0;
+    const bool had_connack = device->has_connack;
     device_turn(device);
+    if (!had_connack) { // a client begins its keep-alive at CONNACK
+        connection->heard_at = service_now(connection->config.service);
+    }
     if (was_empty && connection->output.bytes > 0) {
         connection->sent_at = service_now(connection->config.service);
     }

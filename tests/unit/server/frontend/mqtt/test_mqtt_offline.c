@@ -15,6 +15,7 @@ struct client {
     bool is_clean;
     bool has_will;
     uint32_t will_delay_s;
+    uint8_t keep_alive_s;
     unsigned node;
     struct frontend *frontend;
 };
@@ -33,6 +34,7 @@ static void send_connect(const struct client *client)
     const size_t length = client->has_will ? sizeof packet - 1 : 21;
     packet[1] = (uint8_t)(length - 2);
     packet[9] = (uint8_t)((client->is_clean ? 0x02 : 0) | (client->has_will ? 0x0c : 0));
+    packet[11] = client->keep_alive_s;
     store_be32(packet + 14, client->expiry_s);
     store_be32(packet + 23, client->will_delay_s);
     packet[20] = packet[29] = (uint8_t)client->id;
@@ -124,6 +126,22 @@ START_TEST(a_short_session_expires_on_time)
         ck_assert(!visit(&client, 0));
         keeper_cluster_close();
     }
+}
+END_TEST
+
+START_TEST(the_wait_for_connack_is_not_silence)
+{
+    struct client client = {.id = 'a', .expiry_s = 5, .keep_alive_s = 1};
+    struct iovec piece;
+    open_cluster(1);
+    begin_connect(&client, 0);
+    cluster_pass_ms(&cluster, 2000);
+    ck_assert(await_output(&client, SETTLE_MS, &piece));
+    FRONTEND_MQTT.sent(client.frontend, piece.iov_len);
+    ck_assert(!await_output(&client, 1400, &piece));
+    ck_assert(!instant_reached(FRONTEND_MQTT.deadline(client.frontend), cluster.now));
+    drop(&client);
+    keeper_cluster_close();
 }
 END_TEST
 
@@ -358,6 +376,7 @@ int main(void)
 {
     Suite *suite = suite_create("server/mqtt_offline");
     suite_add(suite, a_short_session_expires_on_time);
+    suite_add(suite, the_wait_for_connack_is_not_silence);
     suite_add(suite, a_session_survives_a_clock_that_jumps_ahead);
     suite_add(suite, a_session_that_ended_in_1970_counts_from_the_corrected_time);
     suite_add(suite, a_discarded_session_of_1970_does_not_come_back);
