@@ -16,7 +16,8 @@ static struct login_request request_for(enum access_request_kind which, const ch
 
 static const struct cluster_access *access_of(unsigned index)
 {
-    return &cluster.nodes[index].service->cluster->access;
+    const struct service *service = cluster.nodes[index].service;
+    return service->cluster ? &service->cluster->access : service->access_reader;
 }
 
 static struct access_event company(unsigned index)
