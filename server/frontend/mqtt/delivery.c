@@ -15,6 +15,7 @@
 
 enum {
     STALE_MS = 30000,
+    RECENT_TICKS = 15, // the ids of members that are apart can differ by 13 s (docs/limits.md)
     OUTPUT_BYTES = 64 * 1024, // no further event is added then
     EVENT_WORK = 8,           // each filter with a wildcard adds 1
 };
@@ -202,7 +203,8 @@ static bool is_stale(const struct device *device, const struct mqtt_sending *sen
 {
     bool is_transient = !sending->is_queued;
     uint64_t stored_ms;
-    bool is_recent = tick_of(sending->read.id.counter) + 1 >= tick_of(sending->since_counter);
+    bool is_recent =
+        tick_of(sending->read.id.counter) + RECENT_TICKS >= tick_of(sending->since_counter);
     if ((!is_transient && (device_is_persistent(device) || is_recent)) ||
         !member_clocks_translate(device_service(device), sending->read.id.actor,
                                  sending->read.timestamp_ms, &stored_ms)) {
