@@ -184,6 +184,14 @@ integration_tests = {
     'senders': 240,
     'sse_clients': 180,
   },
+  'logins': {
+    'login_certificates': 120,
+    'login_devices': 120,
+    'login_endings': 180,
+    'login_jwts': 120,
+    'login_keys': 300,
+    'login_rules': 120,
+  },
   'manual': {
     'bank': 240,
     'command_line_page': 60,
@@ -335,7 +343,7 @@ integration_tests = {
 unsanitized = ['embed_exit', 'install', 'packages', 'release', 'released_library', 'released_tests',
                'site']
 # These also run with the thread sanitizer.
-threaded = ['bad_input', 'blobs', 'boundary', 'causal_order', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_job_replies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'last_id', 'latest', 'lifecycle', 'lifecycle_events', 'links', 'loads', 'local_keys', 'metrics', 'migrating', 'mqtt_cluster', 'mqtt_messages', 'mqtt_once', 'mqtt_sessions', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'repeats', 'replication', 'replies', 'restart', 'retention', 'run', 'second_copy', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'timers_cli', 'timers_firing', 'timers_http', 'timers_reach', 'timers_removal', 'tls', 'transactions', 'transactions_json', 'trimming']
+threaded = ['bad_input', 'blobs', 'boundary', 'causal_order', 'crowding', 'embed', 'examples', 'follower_reports', 'groups_cluster', 'http_bodies', 'http_job_replies', 'http_produce', 'http_replies', 'http_workers', 'inspection', 'json_data', 'kill', 'last_id', 'latest', 'lifecycle', 'lifecycle_events', 'links', 'loads', 'local_keys', 'login_endings', 'login_keys', 'metrics', 'migrating', 'mqtt_cluster', 'mqtt_messages', 'mqtt_once', 'mqtt_sessions', 'openapi', 'queue_restarts', 'recipes', 'redis_bad_days', 'redis_clients', 'redis_compared', 'redis_connection', 'redis_eventflowdb', 'redis_groups', 'redis_keys', 'redis_meilies', 'redis_reads', 'redis_rights', 'redis_workers', 'redis_writes', 'renewal', 'repeats', 'replication', 'replies', 'restart', 'retention', 'run', 'second_copy', 'senders', 'session', 'slow', 'stalled_disk', 'subscriptions', 'timers_cli', 'timers_firing', 'timers_http', 'timers_reach', 'timers_removal', 'tls', 'transactions', 'transactions_json', 'trimming']
 # These run in a plain `tests/run`, with only the packages of `deploy/install-deps --quick-tests`.
 smoke = ['access', 'backup', 'bank', 'cluster_cli', 'consistency', 'derived_tokens', 'example', 'filters', 'http_manage', 'http_produce', 'http_read', 'http_workers', 'lifecycle', 'mqtt_messages', 'mqtt_refusals', 'mqtt_sessions', 'numbered_http', 'patterns', 'policies', 'produce', 'python_workers', 'queue_restarts', 'redis_groups', 'redis_keys', 'removal_cli', 'restart', 'rolling_restart', 'subscriptions', 'tls_client']
 
