@@ -147,6 +147,28 @@ START_TEST(a_request_that_cannot_move_waits_for_the_key_of_its_jwt)
 }
 END_TEST
 
+START_TEST(a_plain_produce_waits_for_the_key_of_its_jwt)
+{
+    struct weir_options options = {
+        .size = sizeof options, .token = JWT, .reconnect = WEIR_RECONNECT_NEVER};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    (void)cluster_produce(&cluster, "/a");
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_BUSY);
+    cluster_expect_nothing(&cluster);
+    ck_assert_int_eq(weir_want(cluster.weir), WEIR_WANT_CLOSE);
+    weir_disconnected(cluster.weir, 0, NULL, cluster.now);
+    ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED)->connection->detail,
+                     WEIR_DETAIL_UNKNOWN_TOKEN);
+    cluster_greet(&cluster, "b:2");
+    cluster.now += duration_ms(5000).ns;
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_BUSY);
+    ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_PRODUCED)->produced->err, WEIR_ERR_BUSY);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 static struct request ask(struct scripted_cluster *cluster, struct weir_access_action action)
 {
     action.size = sizeof action;
@@ -285,6 +307,7 @@ int main(void)
     suite_add(suite, a_denial_is_final_although_each_call_gives_another_jwt);
     suite_add(suite, a_subscription_outlives_several_short_jwts);
     suite_add(suite, a_request_that_cannot_move_waits_for_the_key_of_its_jwt);
+    suite_add(suite, a_plain_produce_waits_for_the_key_of_its_jwt);
     suite_add(suite, terms_travel_inside_the_rights);
     suite_add(suite, terms_that_a_node_would_misread_are_refused);
     suite_add(suite, a_source_is_listed_with_the_keys_of_its_issuer);
