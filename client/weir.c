@@ -191,7 +191,8 @@ void weir_free(struct weir *weir)
 static_assert((int)WEIR_DETAIL_NEEDS_TOKEN == DETAIL_NEEDS_TOKEN &&
                   (int)WEIR_DETAIL_UNKNOWN_TOKEN == DETAIL_UNKNOWN_TOKEN &&
                   (int)WEIR_DETAIL_MAYBE_GONE == DETAIL_MAYBE_GONE &&
-                  (int)WEIR_DETAIL_CONCURRENCY_CHANGED == DETAIL_CONCURRENCY_CHANGED,
+                  (int)WEIR_DETAIL_CONCURRENCY_CHANGED == DETAIL_CONCURRENCY_CHANGED &&
+                  (int)WEIR_DETAIL_FETCHING_KEYS == DETAIL_FETCHING_KEYS,
               "details keep their numbers from the wire");
 
 enum weir_detail weir_last_detail(const struct weir *weir)

@@ -89,12 +89,12 @@ void weir_on_ready(struct weir *weir, const struct reply_hello *hello)
     weir_resume(weir);
 }
 
-// The node may lack the key of the client's JWT, and then is busy only until it has fetched the
-// key.
-static bool may_await_key(const struct weir *weir, uint32_t code)
+// A node that lacks the key of the client's JWT is busy only until it has fetched the key.
+static bool may_await_key(const struct weir *weir, const struct reply *reply)
 {
     struct instant until = instant_add(weir->ready_at, duration_ms(weir->connect_timeout_ms));
-    return code == WIRE_BUSY && weir_has_jwt(weir) && !instant_reached(until, weir->now);
+    return reply->kind == REPLY_ERROR && reply->error.detail == DETAIL_FETCHING_KEYS &&
+           !instant_reached(until, weir->now);
 }
 
 // Whether the node has done nothing because it is not ready, and the request is sent again.
@@ -113,7 +113,7 @@ static bool redirect_request(struct weir *weir, struct asked *asked, const struc
     bool waits = !request_type_of(asked->request.kind)->is_diagnostic && code != WIRE_NO_LEADER &&
                  !awaits_repair;
     bool is_pinned = asked->is_here || asked->never_moves;
-    if (may_await_key(weir, code) && (is_pinned || !waits || weir_must_stay(weir))) {
+    if (may_await_key(weir, reply) && (is_pinned || !waits || weir_must_stay(weir))) {
         return weir_wait_for_node(weir, &asked->refusals, weir->connect_timeout_ms);
     }
     if (!is_not_ready || is_pinned) {
@@ -145,14 +145,15 @@ static void prefetch_following(const struct list_node *batches, const struct out
 // started. The node refuses the later produces of the connection too, and they share the fate of
 // the first, so that their order is kept. It does so only for a second: if it stores a later one,
 // the refused produces fail. A client that may give up connecting gets the refusal at once,
-// unless the node may be fetching the key of its JWT.
+// unless the node is fetching the key of its JWT.
 static bool redirect_produce(struct weir *weir, struct outgoing *outgoing,
                              const struct reply *reply)
 {
     const struct produces_limits *limits = &weir->produces.limits;
     uint32_t code = reply->kind == REPLY_ERROR ? reply->error.code : 0;
     bool may_pass = (code == WIRE_NOT_MEMBER && weir->reconnect == WEIR_RECONNECT_ALWAYS) ||
-                    may_await_key(weir, code);
+                    may_await_key(weir, reply) ||
+                    (code == WIRE_BUSY && weir->readiness == READINESS_AWAITED);
     if (!may_pass || outgoing->conditional || outgoing->attempts.is_in_doubt || limits->retries) {
         return false;
     }

@@ -1848,6 +1848,7 @@ components:
             | `needs_token` | the node needs a token, and the request has none |
             | `unknown_token` | the token was removed, has expired or is of another cluster |
             | `maybe_gone` | the node cannot tell whether this reader has lost an event |
+            | `fetching_keys` | the node lacks the key of the JWT, and is asking its issuer |
             | `unknown_parameter` | the node does not know the parameter named in `parameter` |
         names: *name
         up_to: *cursor

@@ -48,6 +48,7 @@ enum weir_detail {
     WEIR_DETAIL_UNKNOWN_TOKEN = 2, // DENIED: the token or login is not valid, or no longer
     WEIR_DETAIL_MAYBE_GONE = 3,    // GONE: the node cannot tell whether the reader lost an event
     WEIR_DETAIL_CONCURRENCY_CHANGED = 4, // BUSY: the subscription is full; its limit was changed
+    WEIR_DETAIL_FETCHING_KEYS = 5, // BUSY: the node is asking the issuer for the key of the JWT
     WEIR_DETAIL_CUT_OFF = -1, // the client has left its node for a node that reaches more members
 };
 

@@ -56,6 +56,8 @@ const char *error_detail_name(enum error_detail detail)
         return "maybe_gone";
     case DETAIL_CONCURRENCY_CHANGED:
         return "concurrency_changed";
+    case DETAIL_FETCHING_KEYS:
+        return "fetching_keys";
     }
     return NULL;
 }

@@ -87,6 +87,7 @@ enum error_detail {
     DETAIL_UNKNOWN_TOKEN = 2,       // DENIED: the node does not know the client's token
     DETAIL_MAYBE_GONE = 3,          // GONE: the node cannot tell whether the reader lost an event
     DETAIL_CONCURRENCY_CHANGED = 4, // BUSY: the subscription is full, and its limit was changed
+    DETAIL_FETCHING_KEYS = 5,       // BUSY: the node is asking the issuer for the key of the JWT
 };
 // Returns a name such as "needs_token", or NULL for DETAIL_NONE and for an unknown number.
 const char *error_detail_name(enum error_detail detail);

@@ -17,8 +17,10 @@
 
 static const struct denial NO_MEMORY = {WIRE_BUSY, TEXT_NO_MEMORY};
 static const struct denial FETCHING_KEYS = {
-    WIRE_BUSY, "this node does not have the key of this JWT yet, and is asking its issuer: try "
-               "again in a moment"};
+    WIRE_BUSY,
+    "this node does not have the key of this JWT yet, and is asking its issuer: try "
+    "again in a moment",
+    DETAIL_FETCHING_KEYS};
 
 enum { LOGIN_REFUSED = 1 };
 

@@ -63,14 +63,20 @@ static void begin_with_maker(struct scripted_cluster *cluster, int *count)
     cluster_greet(cluster, "a:1");
 }
 
-static void deny(struct scripted_cluster *cluster, uint64_t id, enum error_detail detail)
+static void refuse(struct scripted_cluster *cluster, uint64_t id, enum wire_error code,
+                   enum error_detail detail)
 {
     cluster_reply(cluster,
                   &(struct reply){
                       .kind = REPLY_ERROR,
                       .id = id,
-                      .error = {.code = WIRE_DENIED, .text = bytes_of_text("no"), .detail = detail},
+                      .error = {.code = code, .text = bytes_of_text("no"), .detail = detail},
                   });
+}
+
+static void deny(struct scripted_cluster *cluster, uint64_t id, enum error_detail detail)
+{
+    refuse(cluster, id, WIRE_DENIED, detail);
 }
 
 // Returns the id under which the subscription is asked for again.
@@ -135,13 +141,14 @@ START_TEST(a_request_that_cannot_move_waits_for_the_key_of_its_jwt)
     cluster_greet(&cluster, "a:1");
     ck_assert_int_eq(weir_status(cluster.weir, NULL, NULL), 0);
     for (int waited_ms = 0; waited_ms < 5000; waited_ms += 1000) {
-        cluster_error(&cluster, cluster_take(&cluster, REQUEST_STATUS).id, WIRE_BUSY);
+        refuse(&cluster, cluster_take(&cluster, REQUEST_STATUS).id, WIRE_BUSY,
+               DETAIL_FETCHING_KEYS);
         cluster_expect_nothing(&cluster);
         ck_assert(!cluster_has_request(&cluster));
         cluster.now += duration_ms(1000).ns;
         weir_tick(cluster.weir, cluster.now);
     }
-    cluster_error(&cluster, cluster_take(&cluster, REQUEST_STATUS).id, WIRE_BUSY);
+    refuse(&cluster, cluster_take(&cluster, REQUEST_STATUS).id, WIRE_BUSY, DETAIL_FETCHING_KEYS);
     ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_RESULT)->result->err, WEIR_ERR_BUSY);
     cluster_deinit(&cluster);
 }
@@ -155,7 +162,7 @@ START_TEST(a_plain_produce_waits_for_the_key_of_its_jwt)
     cluster_init(&cluster, &options);
     cluster_greet(&cluster, "a:1");
     (void)cluster_produce(&cluster, "/a");
-    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_BUSY);
+    refuse(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_BUSY, DETAIL_FETCHING_KEYS);
     cluster_expect_nothing(&cluster);
     ck_assert_int_eq(weir_want(cluster.weir), WEIR_WANT_CLOSE);
     weir_disconnected(cluster.weir, 0, NULL, cluster.now);
@@ -163,8 +170,22 @@ START_TEST(a_plain_produce_waits_for_the_key_of_its_jwt)
                      WEIR_DETAIL_UNKNOWN_TOKEN);
     cluster_greet(&cluster, "b:2");
     cluster.now += duration_ms(5000).ns;
-    cluster_error(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_BUSY);
+    refuse(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, WIRE_BUSY, DETAIL_FETCHING_KEYS);
     ck_assert_int_eq(cluster_expect(&cluster, WEIR_NOTICE_PRODUCED)->produced->err, WEIR_ERR_BUSY);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_node_that_is_busy_for_another_reason_is_not_waited_for)
+{
+    struct weir_options options = {
+        .size = sizeof options, .token = JWT, .reconnect = WEIR_RECONNECT_NEVER};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    ck_assert_int_eq(weir_status(cluster.weir, NULL, NULL), 0);
+    cluster_error(&cluster, cluster_take(&cluster, REQUEST_STATUS).id, WIRE_BUSY);
+    ck_assert_int_eq(weir_want(cluster.weir), WEIR_WANT_CLOSE);
     cluster_deinit(&cluster);
 }
 END_TEST
@@ -308,6 +329,7 @@ int main(void)
     suite_add(suite, a_subscription_outlives_several_short_jwts);
     suite_add(suite, a_request_that_cannot_move_waits_for_the_key_of_its_jwt);
     suite_add(suite, a_plain_produce_waits_for_the_key_of_its_jwt);
+    suite_add(suite, a_node_that_is_busy_for_another_reason_is_not_waited_for);
     suite_add(suite, terms_travel_inside_the_rights);
     suite_add(suite, terms_that_a_node_would_misread_are_refused);
     suite_add(suite, a_source_is_listed_with_the_keys_of_its_issuer);
