@@ -56,7 +56,7 @@ blocking_library = static_library(
   files(
     'blocking/blocking.c',
     'blocking/certificate.c',
-  'blocking/dialing.c',
+    'blocking/dialing.c',
     'blocking/driver.c',
     'blocking/look_up.c',
     'blocking/tls.c',

@@ -253,13 +253,18 @@ static bool has_token(const struct connection_options *connection)
                                  : first_of(connection->token_file, "WEIR_TOKEN", NULL) != NULL;
 }
 
+bool connection_options_ask_for_tls(const struct connection_options *connection)
+{
+    return connection->has_tls || connection->ca_file || connection->certificate_file ||
+           connection->key_file;
+}
+
 // WEIR_KEY belongs to WEIR_CERT, so it does not count alone or with --cert.
 static void choose_tls(const struct connection_options *connection, struct weir_options *out)
 {
-    bool is_given = connection->has_tls || connection->ca_file || connection->certificate_file ||
-                    connection->key_file;
-    const char *wish = connection->is_remote ? "0" : first_of(NULL, "WEIR_TLS", "");
-    bool inherits = !connection->is_remote && (is_given || strcmp(wish, "0") != 0);
+    bool is_given = connection_options_ask_for_tls(connection);
+    const char *setting = connection->is_remote ? "0" : first_of(NULL, "WEIR_TLS", "");
+    bool inherits = !connection->is_remote && (is_given || strcmp(setting, "0") != 0);
     out->tls_ca_file = connection->ca_file;
     out->tls_certificate_file = connection->certificate_file;
     out->tls_key_file = connection->key_file;
@@ -271,7 +276,7 @@ static void choose_tls(const struct connection_options *connection, struct weir_
         out->tls_key_file = first_of(connection->key_file, "WEIR_KEY", NULL);
     }
     out->tls = is_given || out->tls_ca_file || out->tls_certificate_file ||
-               (*wish && strcmp(wish, "0") != 0);
+               (*setting && strcmp(setting, "0") != 0);
 }
 
 bool connection_options_has_credential(const struct connection_options *connection)
@@ -279,6 +284,26 @@ bool connection_options_has_credential(const struct connection_options *connecti
     struct weir_options options;
     choose_tls(connection, &options);
     return has_token(connection) || options.tls_certificate_file;
+}
+
+static bool is_regular_file(const char *path)
+{
+    struct stat status;
+    return stat(path, &status) == 0 && S_ISREG(status.st_mode);
+}
+
+bool connection_options_may_reread(const struct connection_options *connection)
+{
+    struct weir_options options;
+    choose_tls(connection, &options);
+    const char *paths[] = {connection->token_file, options.tls_certificate_file,
+                           options.tls_key_file};
+    for (size_t i = 0; i < sizeof paths / sizeof *paths; i++) {
+        if (paths[i] && !is_regular_file(paths[i])) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static atomic_bool has_systemd_token;

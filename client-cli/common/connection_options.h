@@ -73,8 +73,15 @@ int connection_options_secure(const struct connection_options *options, struct w
 // Makes the client use the new token when the one in --token-file is replaced.
 void connection_options_follow_token(const struct connection_options *options, struct weir *weir);
 
+// Whether an option asks for TLS, whatever the environment says.
+bool connection_options_ask_for_tls(const struct connection_options *options);
+
 // Whether there is a token or a certificate.
 bool connection_options_has_credential(const struct connection_options *options);
+
+// Whether a second client may read the token, the certificate and its key. A pipe gives its text
+// only once.
+bool connection_options_may_reread(const struct connection_options *options);
 
 // "host:port", with brackets where the host is an IPv6 address.
 void connection_address_format(const char *host, const char *port,

@@ -9,7 +9,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <sys/timerfd.h>
 #include <unistd.h>
 
@@ -81,14 +80,6 @@ static struct timespec timespec_of(int64_t ns)
 
 // --- The node ----------------------------------------------------------------------------------
 
-// A pipe gives its token only once, and the follower needs it.
-static bool may_read_token(const struct connection_options *connection)
-{
-    struct stat status;
-    return !connection->token_file ||
-           (stat(connection->token_file, &status) == 0 && S_ISREG(status.st_mode));
-}
-
 // Returns NULL after a failure, and says nothing, because the follower meets that failure too.
 static struct weir *connect_node(const struct reporter *reporter, const struct report *report)
 {
@@ -113,7 +104,7 @@ static struct weir *connect_node(const struct reporter *reporter, const struct r
     char token[CONNECTION_TOKEN_SIZE];
     struct reason ignored;
     struct weir *weir;
-    if (!may_read_token(connection) ||
+    if (!connection_options_may_reread(connection) ||
         connection_options_secure(connection, &options, token, &ignored) != 0 ||
         weir_open(&options, -1, &weir, NULL) != 0) {
         return NULL;

@@ -75,12 +75,6 @@ static bool is_named(const char *variable, const char *name)
     return strncmp(variable, name, length) == 0 && variable[length] == '=';
 }
 
-static bool has_tls(const struct connection_options *connection)
-{
-    return connection->has_tls || connection->ca_file || connection->certificate_file ||
-           connection->key_file;
-}
-
 static bool is_overridden(const char *variable, const struct connection_options *connection)
 {
     if (is_named(variable, "WEIR_SOCKET")) {
@@ -90,7 +84,7 @@ static bool is_overridden(const char *variable, const struct connection_options 
         return has_address(connection) && !connection->socket_path;
     }
     if (is_named(variable, "WEIR_TLS")) {
-        return has_tls(connection);
+        return connection_options_ask_for_tls(connection);
     }
     if (is_named(variable, "WEIR_CERT")) {
         return connection->certificate_file;
@@ -143,7 +137,7 @@ static int add_connection(struct command_environment *environment,
     } else if (has_address(connection)) {
         err = add_hosts(environment, connection);
     }
-    if (err == 0 && has_tls(connection)) {
+    if (err == 0 && connection_options_ask_for_tls(connection)) {
         err = add(environment, "WEIR_TLS=1");
     }
     if (err == 0 && connection->ca_file) {
