@@ -271,6 +271,7 @@ node_sources = files(
   'session/access/fetched_keys.c',
   'session/access/login_proof.c',
   'session/access/login_rights.c',
+  'session/access/proof_budget.c',
   'session/access/signature_cache.c',
   'session/access/token_expiry.c',
   'session/access/token_limit.c',

@@ -24,6 +24,7 @@
 #include "server/durable/groups.h"
 #include "server/retention/retention.h"
 #include "server/session/access/access.h"
+#include "server/session/access/client_login.h"
 #include "server/session/access/token_limit.h"
 #include "server/session/consumer.h"
 #include "server/session/letter.h"
@@ -96,7 +97,11 @@ void service_adopt_access(struct service *service)
     LIST_FOR_EACH(&service->sessions, link)
     {
         struct session *session = container_of(link, struct session, link);
-        apply_access(session);
+        if (session->login) { // its timer is set, so that cannot fail
+            (void)!session_check_expiry(session);
+        } else {
+            apply_access(session);
+        }
         if (token_limit_wants_place(session)) {
             session_mark_ready(session);
         }
@@ -121,7 +126,7 @@ static void expiry_due(struct timer *timer)
 
 int session_check_expiry(struct session *session)
 {
-    enum { LOOK_MS_MAX = 10000 }; // the wall clock may be set
+    enum { LOOK_MS_MAX = 10000, OUTDATED_MS = 50 }; // the wall clock may be set
     struct service *service = session->service;
     if (!session->derived && !session->login) {
         return 0;
@@ -130,6 +135,9 @@ int session_check_expiry(struct session *session)
     uint64_t left_ms = session_left_ms(session); // first, so that no expiry falls between the two
     apply_access(session);
     int64_t wait_ms = left_ms > 0 && left_ms < LOOK_MS_MAX ? (int64_t)left_ms : LOOK_MS_MAX;
+    if (session->login && session->login->is_outdated && wait_ms > OUTDATED_MS) {
+        wait_ms = OUTDATED_MS;
+    }
     session->expiry.expired = expiry_due;
     return timer_set(&service->timers, &session->expiry,
                      instant_add(service->env.now(service->env.context), duration_ms(wait_ms)));
@@ -554,6 +562,7 @@ void service_free(struct service *service)
     access_unref(service->access);
     filter_unref(service->kept);
     free(service->signatures);
+    free(service->proof_budget);
     buffer_deinit(&service->alarms);
     buffer_deinit(&service->missing_removals);
     free(service->compress_state);

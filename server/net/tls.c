@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <openssl/core_names.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
 #include <openssl/ssl.h>
@@ -175,11 +176,30 @@ static bool set_rules(SSL_CTX *ssl)
     return is_set;
 }
 
+// OpenSSL uses the client's key before anybody has vouched for it, and its cost is the client's
+// choice: a large exponent makes RSA a hundred times slower.
+static bool is_cheap_to_use(const EVP_PKEY *key)
+{
+    enum { KEY_BITS_MAX = 8192 };
+    uint64_t exponent = 0;
+    OSSL_PARAM asked[] = {OSSL_PARAM_uint64(OSSL_PKEY_PARAM_RSA_E, &exponent), OSSL_PARAM_END};
+    if (key != NULL && (EVP_PKEY_is_a(key, "RSA") || EVP_PKEY_is_a(key, "RSA-PSS"))) {
+        return EVP_PKEY_get_bits(key) <= KEY_BITS_MAX && EVP_PKEY_get_params(key, asked) == 1 &&
+               exponent <= UINT32_MAX;
+    }
+    return key != NULL && (EVP_PKEY_is_a(key, "EC") || EVP_PKEY_is_a(key, "ED25519") ||
+                           EVP_PKEY_is_a(key, "ED448"));
+}
+
 // The session checks the chain, so that a change of access reaches open connections, and a refusal
 // can tell its reason. OpenSSL still checks that the client has the certificate's private key.
 static int accept_any_chain(X509_STORE_CTX *check, void *context)
 {
     SSL *ssl = X509_STORE_CTX_get_ex_data(check, SSL_get_ex_data_X509_STORE_CTX_idx());
+    if (!is_cheap_to_use(X509_get0_pubkey(X509_STORE_CTX_get0_cert(check)))) {
+        X509_STORE_CTX_set_error(check, X509_V_ERR_CERT_REJECTED);
+        return 0;
+    }
     return SSL_set_num_tickets(ssl, 0);
 }
 

@@ -40,7 +40,8 @@ struct service {
     uint64_t in_flight;            // appends and reads in the store
     struct access *access;         // of the node, as this loop knows it; NULL: off, without tokens
     unsigned access_version;       // of the node's, when it was taken
-    struct signatures *signatures; // of derived tokens, verified; NULL until the first one
+    struct signatures *signatures; // see signature_cache.h; NULL until the first one
+    struct proof_budget *proof_budget; // likewise
 
     struct filter *kept;   // as in the node's transient_rules,
     unsigned kept_version; // at this version

@@ -219,6 +219,7 @@ integration_tests = {
     'mqtt_once': 300,
     'mqtt_operator': 180,
     'mqtt_refusals': 120,
+    'mqtt_retained': 300,
     'mqtt_sessions': 120,
   },
   'node': {

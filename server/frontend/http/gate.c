@@ -159,6 +159,16 @@ static bool is_webhook_origin(const struct http_request *request, struct bytes o
            memchr(origin.data, ':', origin.length) == NULL;
 }
 
+// Whether any other page than the node's own, over https, has caused the request.
+static bool is_from_other_page(struct http_request *request)
+{
+    struct bytes site = http_header_find(&request->head, "Sec-Fetch-Site");
+    struct bytes origin = http_header_find(&request->head, "Origin");
+    return http_name_is(site, "cross-site") || http_name_is(site, "same-site") ||
+           (origin.data != NULL && !is_webhook_origin(request, origin) &&
+            !(has_scheme(origin, "https") && is_own_origin(origin, host_of(request))));
+}
+
 static int judge_page(struct http *http, struct http_request *request)
 {
     const struct http_head *head = &request->head;
@@ -289,7 +299,7 @@ static int use_derived_token(struct http *http, struct bytes given)
 }
 
 // Makes the session of the client with that token; length 0: without one.
-static int use_token(struct http *http, struct bytes given, bool is_from_other_page)
+static int use_token(struct http *http, struct bytes given, bool is_foreign)
 {
     uint8_t room[TOKEN_LENGTH];
     struct bytes token = {0};
@@ -302,8 +312,8 @@ static int use_token(struct http *http, struct bytes given, bool is_from_other_p
         return http_answer_problem(http, &HTTP_NO_TOKEN, "%s", reason.text);
     }
     // A browser shows its user's certificate for any page.
-    int err = token.length == 0 && is_from_other_page ? http_use_nothing(http)
-                                                      : http_use_token(http, token);
+    int err =
+        token.length == 0 && is_foreign ? http_use_nothing(http) : http_use_token(http, token);
     if (err == 0 && token.length != TOKEN_LENGTH && http->has_credential &&
         session_denial(http->session) != NULL) {
         http->keeps_alive = false; // so each forged signature costs its sender a connection
@@ -371,10 +381,8 @@ static int judge_given_token(struct http *http, struct http_request *request,
                                    "others may see a URL, so it must not have a JWT: send it as "
                                    "Authorization: Bearer JWT");
     }
-    const struct bytes origin = http_header_find(&request->head, "Origin");
-    int err = use_token(http, in_url != NULL ? in_url->value : in_header,
-                        is_allowed_origin(http->settings, origin) &&
-                            !is_own_origin(origin, host_of(request)));
+    int err =
+        use_token(http, in_url != NULL ? in_url->value : in_header, is_from_other_page(request));
     if (err != 0) {
         return err;
     }

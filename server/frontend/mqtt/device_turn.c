@@ -12,6 +12,7 @@
 #include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/repeats.h"
 #include "server/frontend/mqtt/retained.h"
+#include "server/session/access/absent_login.h"
 #include "server/session/node_facts.h"
 #include "server/session/readiness.h"
 
@@ -225,6 +226,7 @@ static void check_node(struct device *device)
     if (readiness_is_shutting_down(device_service(device))) {
         device_close(device, device_code_of(device, WIRE_SHUTTING_DOWN), TEXT_NODE_STOPPING);
     } else if (denial) {
+        device->will_events = session_has_revoked_login(device->session) ? 0 : device->will_events;
         device_close(device, device_code_of(device, denial->code), denial->text);
     }
 }

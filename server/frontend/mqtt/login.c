@@ -43,6 +43,11 @@ void login_mark_administrator(struct session_login *login)
     }
 }
 
+static bool is_of_token(const struct session_login *login)
+{
+    return login->name.length > 0 && !memchr(login->name.data, ':', login->name.length);
+}
+
 bool login_may_take_over(const struct session_login *successor, const struct session_login *holder)
 {
     static const uint8_t EVERYTHING[HMAC_LENGTH];
@@ -51,7 +56,7 @@ bool login_may_take_over(const struct session_login *successor, const struct ses
         return true;
     }
     // A token is replaced by one with equal rights, but a rule gives equal rights to strangers.
-    return !memchr(holder->name.data, ':', holder->name.length) &&
+    return is_of_token(holder) && is_of_token(successor) &&
            memcmp(successor->rights_hash, holder->rights_hash, HMAC_LENGTH) == 0;
 }
 

@@ -17,8 +17,8 @@ void login_note_will(struct session_login *login, const struct session *session,
 // Marks a login without a token as that of the node's own socket, whose will needs no token.
 void login_mark_administrator(struct session_login *login);
 
-// Whether `successor` is the same login as `holder`, may do everything, or has equal rights as
-// the holder's token. A session that was made without a token belongs to nobody.
+// Whether `successor` is the same login as `holder` or may do everything, or both are tokens with
+// equal rights. A session that was made without a token belongs to nobody.
 bool login_may_take_over(const struct session_login *successor, const struct session_login *holder);
 
 // Whether the login's token is still valid, or its source still admits it.

@@ -61,11 +61,11 @@ static int resp_open(const struct frontend_config *config, struct frontend **fro
     list_init(&resp->multi_calls);
     connection->denied_since = INSTANT_NEVER;
     int err = resp_use_token(resp, bytes_of(NULL, 0), NULL);
-    if (err == ERR_BUSY) { // the first command gets this answer
-        resp->config.no_place = "the rule for this certificate has its maximum of connections at "
-                                "this node (weir access change --connections)";
+    if (err == ERR_BUSY) { // it may still send a token
         resp->config.certificates = (struct bytes){0};
         err = resp_use_token(resp, bytes_of(NULL, 0), NULL);
+        resp->config.certificates = config->certificates;
+        resp->is_beyond_rule_limit = true;
     }
     if (err != 0) {
         free(connection);

@@ -9,7 +9,7 @@ enum { RESP_NAME_BYTES_MAX = 1024 };
 
 // Returns RESP_WAITING if the connection now has the token. Otherwise it returns the outcome of the
 // call, which has its error.
-static int accept_token(struct resp_call *call, struct bytes given)
+static int try_token(struct resp_call *call, struct bytes given)
 {
     struct resp *resp = call->resp;
     uint8_t room[TOKEN_LENGTH];
@@ -28,6 +28,14 @@ static int accept_token(struct resp_call *call, struct bytes given)
     int outcome = resp_fail(call, "%s", err == ERR_MEMORY ? "OOM " TEXT_NO_MEMORY : reason.text);
     // Each forged signature costs its sender a connection.
     return err == ERR_BUSY || token.length > TOKEN_LENGTH ? RESP_CLOSE : outcome;
+}
+
+// A token decides, so after a wrong one the connection must not go on with its certificate.
+static int accept_token(struct resp_call *call, struct bytes given)
+{
+    int outcome = try_token(call, given);
+    return outcome == RESP_DONE && call->resp->config.certificates.length > 0 ? RESP_CLOSE
+                                                                              : outcome;
 }
 
 // Returns true if the name is valid. Otherwise the call has its error.

@@ -47,6 +47,13 @@ int resp_gate(struct resp_call *call)
         return RESP_CLOSE;
     }
     bool needs_token = call->command == NULL || call->command->right != RESP_RIGHT_NONE;
+    if (needs_token && resp->is_beyond_rule_limit) {
+        resp_fail(
+            call, TEXT_NO_PLACE
+            "the rule for this certificate has its maximum of connections at this node: close "
+            "some, or ask an administrator to raise it (weir access change --connections)");
+        return RESP_CLOSE;
+    }
     if (needs_token && session_denial(resp->session) != NULL) {
         return resp_fail_denied(call);
     }
@@ -102,6 +109,7 @@ int resp_use_token(struct resp *resp, struct bytes token, struct reason *error_o
     resp_drop_listener(resp);
     session_close(resp->session);
     resp->session = session;
+    resp->is_beyond_rule_limit = false;
     resp->has_token = token.length > 0 || resp->config.certificates.length > 0;
     return 0;
 }

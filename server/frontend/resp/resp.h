@@ -128,6 +128,7 @@ struct resp {
 
     uint64_t client_id;
     unsigned protocol;              // 2 or 3
+    bool is_beyond_rule_limit;      // its certificate's rule had no place, and no AUTH has followed
     bool has_token;                 // AUTH was accepted, or the client has a certificate
     bool is_redis_library;          // it has sent HELLO or CLIENT, so its SUBSCRIBE means pub/sub
     bool has_other_database;        // its last SELECT named a database other than 0

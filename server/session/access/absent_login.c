@@ -13,7 +13,7 @@ static bool find_subject(const struct service *service, struct bytes login,
 {
     struct bytes source;
     return service->access && login_name_split(login, &source, subject_out) &&
-           trust_table_has_source(access_trust(service->access), source) &&
+           trust_table_has_rules(access_trust(service->access), source) &&
            !trust_table_blocks(access_trust(service->access), source, *subject_out);
 }
 
@@ -49,4 +49,10 @@ struct uuid session_rule_to_produce(const struct session *session, struct bytes 
         }
     }
     return (struct uuid){0};
+}
+
+bool session_has_revoked_login(const struct session *session)
+{
+    return session->login && session->denied == &session->login->denial &&
+           session->denied->code == WIRE_DENIED && !session->login->has_expired;
 }

@@ -8,7 +8,8 @@
 struct service;
 struct session;
 
-// Whether its source is trusted, and has not blocked it. False for the name of a token.
+// Whether its source is trusted, has any rule, and has not blocked it. False for the name of a
+// token.
 bool absent_login_is_valid(const struct service *service, struct bytes login);
 
 // Whether it is valid, and this rule lets it produce to the namespace.
@@ -17,3 +18,6 @@ bool absent_login_may_produce(const struct service *service, struct bytes login,
 
 // Returns the first rule that lets the session's login produce to the namespace, or zeros.
 struct uuid session_rule_to_produce(const struct session *session, struct bytes name);
+
+// Whether the session's login is refused for another reason than its expiry.
+bool session_has_revoked_login(const struct session *session);

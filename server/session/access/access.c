@@ -166,7 +166,8 @@ static const struct denial *check_login(const struct access *access, struct sess
     const struct denial *denial = client_login_check(session, access ? access->trust : &NO_TRUST,
                                                      access ? &access->tokens : NULL);
     if (denial) {
-        return access && access->may_lack_tokens ? &ACCESS_CLOSED : denial;
+        bool is_doubtful = access && access->may_lack_tokens && !session->login->is_denial_certain;
+        return is_doubtful ? &ACCESS_CLOSED : denial;
     }
     const struct access_token *rule = session_valid_token(session);
     assert(rule);

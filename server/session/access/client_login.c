@@ -1,6 +1,7 @@
 // A parsed JWT can take a hundred times its text, so a login keeps only the text and the results.
 // It is proved again only when it expires or its kind of source changes. Other changes of the trust
-// table need only the rules and the blocks.
+// table need only the rules and the blocks. While a new proof waits for the loop's budget, the old
+// one holds for the sources that still exist.
 
 #include "server/session/access/client_login.h"
 
@@ -11,6 +12,7 @@
 #include "proto/login/jwt.h"
 #include "server/session/access/fetched_keys.h"
 #include "server/session/access/login_rights.h"
+#include "server/session/access/proof_budget.h"
 #include "server/session/access/token_log.h"
 #include "server/session/access/token_table.h"
 #include "server/session/session.h"
@@ -50,6 +52,7 @@ int client_login_new(struct bytes credential, bool is_jwt, struct client_login *
 void client_login_free(struct client_login *login)
 {
     if (login) {
+        buffer_deinit(&login->source_ids);
         buffer_deinit(&login->rule_ids);
         login_rights_free(login->rights);
         login_rights_free(login->rights_before);
@@ -160,7 +163,8 @@ static int apply_rules(struct login_check *check, const struct token_table *toke
 {
     struct client_login *login = check->login;
     reason_clear(&check->refusal.detail);
-    if (is_blocked(check)) {
+    check->refusal.is_certain = is_blocked(check);
+    if (check->refusal.is_certain) {
         return reason_set(&check->refusal.told, LOGIN_REFUSED,
                           "an administrator has blocked this login");
     }
@@ -194,12 +198,51 @@ static int apply_rules(struct login_check *check, const struct token_table *toke
 static int prove_login(struct login_check *check, struct service *service, uint64_t now_ms)
 {
     struct client_login *login = check->login;
-    if (login->is_jwt) {
-        return login_prove_jwt(service, check->sources, &check->jwt, login->credential, now_ms,
-                               &login->proof, &check->refusal);
+    const struct trust_list *sources = check->sources;
+    int err = login->is_jwt
+                  ? login_prove_jwt(service, sources, &check->jwt, login->credential, now_ms,
+                                    &login->proof, &check->refusal)
+                  : proof_budget_prove_certificate(service, sources, login->credential, now_ms,
+                                                   &login->proof, &check->refusal);
+    buffer_clear(&login->source_ids);
+    for (uint32_t i = 0; err == 0 && i < sources->count; i++) {
+        if (login->proof.sources >> i & 1) {
+            err = buffer_append(&login->source_ids,
+                                bytes_of(&sources->items[i]->id, sizeof(struct uuid)));
+        }
     }
-    return login_prove_certificate(check->sources, login->credential, now_ms, &login->proof,
-                                   &check->refusal);
+    return err;
+}
+
+// Returns the places in the list of the sources that have vouched for the login.
+static uint64_t find_sources(const struct client_login *login, const struct trust_list *sources)
+{
+    const struct uuid *ids = (const void *)login->source_ids.data;
+    uint64_t found = 0;
+    for (size_t i = 0; i < login->source_ids.length / sizeof *ids; i++) {
+        for (uint32_t j = 0; j < sources->count; j++) {
+            found |= (uint64_t)uuid_equal(&sources->items[j]->id, &ids[i]) << j;
+        }
+    }
+    return found;
+}
+
+// Also sets `has_expired` and `is_outdated`.
+static bool needs_proof_now(struct client_login *login, struct service *service,
+                            const struct trust_list *sources)
+{
+    login->is_outdated = false;
+    if (login->proof.sources != 0) {
+        login->has_expired = service_wall_ms(service) >= login->proof.expires_ms;
+    }
+    if (!login->has_proof || (login->proof.sources != 0 && login->has_expired)) {
+        return true;
+    }
+    if (memcmp(login->sources_digest, sources->digest, HMAC_LENGTH) == 0) {
+        return false;
+    }
+    login->is_outdated = !proof_budget_take(service);
+    return !login->is_outdated;
 }
 
 // 0, LOGIN_REFUSED or ERR_MEMORY.
@@ -208,6 +251,7 @@ static int judge_login(struct login_check *check, struct service *service,
 {
     struct client_login *login = check->login;
     int err = login->is_jwt ? jwt_init(&check->jwt, login->credential, &check->refusal.told) : 0;
+    check->refusal.is_certain = err == ERR_INVALID;
     if (err == 0 && needs_proof) {
         err = prove_login(check, service, service_wall_ms(service));
     }
@@ -226,6 +270,7 @@ static void refuse_login(const struct session *session, const struct login_refus
     if (login->denial.code == WIRE_DENIED && strcmp(text.text, login->denial_text.text) == 0) {
         return;
     }
+    login->is_denial_certain = refusal->is_certain;
     login->denial_text = text;
     login->denial = (struct denial){WIRE_DENIED, login->denial_text.text, DETAIL_UNKNOWN_TOKEN};
 
@@ -241,20 +286,32 @@ static void refuse_login(const struct session *session, const struct login_refus
     token_log_refusal(session->service, session->address, line);
 }
 
+// Returns whether a source is about to have newer keys. Several sources may share an issuer.
+static bool ask_for_keys(struct service *service, const struct trust_list *issuers,
+                         uint64_t lacking)
+{
+    bool is_fetching = false;
+    for (uint32_t i = 0; i < issuers->count; i++) {
+        is_fetching |= (lacking >> i & 1) && fetched_keys_want(service, &issuers->items[i]->id);
+    }
+    return is_fetching;
+}
+
 const struct denial *client_login_check(struct session *session, const struct trust_table *trust,
                                         const struct token_table *tokens)
 {
     struct client_login *login = session->login;
     const struct trust_list *sources = login->is_jwt ? &trust->issuers : &trust->authorities;
-    const bool is_proved = login->proof.sources != 0;
-    const bool needs_proof =
-        !login->has_proof || memcmp(login->sources_digest, sources->digest, HMAC_LENGTH) != 0 ||
-        (is_proved && service_wall_ms(session->service) >= login->proof.expires_ms);
-    if (!needs_proof && (!is_proved || login->table_serial == trust->serial)) {
+    const bool needs_proof = needs_proof_now(login, session->service, sources);
+    if (!needs_proof && (login->proof.sources == 0 || login->table_serial == trust->serial)) {
         return login->denial.code != 0 ? &login->denial : NULL;
     }
     const bool is_new = !login->has_proof;
     struct login_check check = {.login = login, .trust = trust, .sources = sources};
+    if (!needs_proof) {
+        login->proof.sources = find_sources(login, sources);
+        reason_set(&check.refusal.told, 0, "this cluster no longer trusts its source");
+    }
     buffer_clear(&login->rule_ids);
     int outcome = judge_login(&check, session->service, tokens, needs_proof);
     jwt_deinit(&check.jwt);
@@ -262,14 +319,17 @@ const struct denial *client_login_check(struct session *session, const struct tr
     if (outcome < 0) {
         return &NO_MEMORY;
     }
-    memcpy(login->sources_digest, sources->digest, HMAC_LENGTH);
+    if (needs_proof) {
+        memcpy(login->sources_digest, sources->digest, HMAC_LENGTH);
+    }
     login->table_serial = trust->serial;
+    const bool is_fetching =
+        is_new && ask_for_keys(session->service, sources, login->proof.lacking_key);
     if (outcome == 0) {
         login->denial = (struct denial){0};
         return NULL;
     }
-    if (is_new && login->proof.sources == 0 && login->proof.lacking_key &&
-        fetched_keys_want(session->service, login->proof.lacking_key)) {
+    if (is_fetching) {
         login->denial = FETCHING_KEYS;
     } else {
         refuse_login(session, &check.refusal);

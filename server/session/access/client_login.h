@@ -17,7 +17,10 @@ struct client_login {
 
     bool has_proof;
     uint8_t sources_digest[HMAC_LENGTH]; // of the list that the proof is for
+    bool has_expired;                    // a proof has ended by its time
+    bool is_outdated; // that list has changed, and the loop had no time for a new proof
     struct login_proof proof;
+    struct buffer source_ids;            // of the sources that have vouched
     char name[LOGIN_NAME_BYTES_MAX + 1]; // it stays when the login ends; empty: it was never proved
 
     uint64_t table_serial;  // of the trust table that the rest is for; 0: none
@@ -26,6 +29,7 @@ struct client_login {
     struct rights *rights_before; // a session compares them with the new ones
     struct denial denial;         // its code is 0 if the login is valid
     struct reason denial_text;
+    bool is_denial_certain; // see login_refusal
     uint8_t data[];
 };
 

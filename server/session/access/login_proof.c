@@ -111,6 +111,7 @@ int login_prove_jwt(struct service *service, const struct trust_list *issuers,
     memcpy(proof.subject, jwt->subject.data, jwt->subject.length);
     uint64_t candidates = find_addressees(issuers, jwt, refusal);
     if (candidates != 0 && !is_timely(jwt, now_ms, refusal)) {
+        refusal->is_certain = true;
         candidates = 0;
     }
     for (uint32_t i = 0; i < issuers->count; i++) {
@@ -128,7 +129,7 @@ int login_prove_jwt(struct service *service, const struct trust_list *issuers,
         }
         refuse_signature(source, jwt, outcome, refusal);
         if (outcome == KEY_SET_UNKNOWN_KEY && source->terms.keys.length == 0) {
-            proof.lacking_key = &source->id;
+            proof.lacking_key |= UINT64_C(1) << i;
         }
     }
     *proof_out = proof;
@@ -163,6 +164,7 @@ int login_prove_certificate(const struct trust_list *authorities, struct bytes c
                 client.expires_ms < proof.expires_ms ? client.expires_ms : proof.expires_ms;
         } else if (outcome == AUTHORITY_REFUSED) {
             refusal->told = why;
+            refusal->is_certain = true;
         }
     }
     *proof_out = proof;

@@ -10,12 +10,13 @@ struct login_proof {
     uint64_t sources;    // a bit for each place in the list whose source vouches; 0: it is refused
     uint64_t expires_ms; // then it must be made again
     char subject[LOGIN_SUBJECT_BYTES_MAX + 1]; // only claimed, if it is refused
-    const struct uuid *lacking_key; // the id of a source that lacks the JWT's key, or NULL
+    uint64_t lacking_key; // a bit for each source that fetches its keys, and lacks the JWT's
 };
 
 struct login_refusal {
     struct reason told;   // completes "this JWT is refused: "
     struct reason detail; // for the log alone; may be empty
+    bool is_certain;      // a source, rule or key that the node still lacks would not change it
 };
 
 // Both fill the refusal if no source vouches. ERR_MEMORY.

@@ -242,19 +242,28 @@ void trust_table_unref(struct trust_table *table)
     free(table);
 }
 
-static bool list_has_name(const struct trust_list *list, struct bytes name)
+static bool list_has_id(const struct trust_list *list, const struct uuid *id)
 {
     for (uint32_t i = 0; i < list->count; i++) {
-        if (bytes_equal(list->items[i]->name, name)) {
+        if (uuid_equal(&list->items[i]->id, id)) {
             return true;
         }
     }
     return false;
 }
 
-bool trust_table_has_source(const struct trust_table *table, struct bytes name)
+// A rule outlives its source if it was added while another node removed that source.
+bool trust_table_has_rules(const struct trust_table *table, struct bytes source)
 {
-    return list_has_name(&table->issuers, name) || list_has_name(&table->authorities, name);
+    for (size_t i = 0; i < table->rules_count; i++) {
+        const struct login_terms *rule = &table->rules[i].terms;
+        if (bytes_equal(rule->source, source) &&
+            (list_has_id(&table->issuers, &rule->source_id) ||
+             list_has_id(&table->authorities, &rule->source_id))) {
+            return true;
+        }
+    }
+    return false;
 }
 
 bool trust_table_blocks(const struct trust_table *table, struct bytes source, struct bytes subject)

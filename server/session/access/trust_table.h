@@ -59,7 +59,7 @@ int trust_table_renew(struct trust_table *before, const struct node *node,
                       struct trust_table **table_out) MUST_CHECK;
 void trust_table_unref(struct trust_table *table); // any thread
 
-// Whether any source has this name.
-bool trust_table_has_source(const struct trust_table *table, struct bytes name);
+// Whether any rule is for a source with this name.
+bool trust_table_has_rules(const struct trust_table *table, struct bytes source);
 
 bool trust_table_blocks(const struct trust_table *table, struct bytes source, struct bytes subject);

@@ -4,15 +4,19 @@
 import pathlib
 import ssl
 import subprocess
+import types
 
 from harness.logins import Authority, Certificate, bundle
 from harness.weir_test import SLOWNESS, expect, expect_equal, main, test, wait_until
 from login_clients import (
     PROTOCOLS,
     Http,
+    Mqtt,
+    Redis,
     TlsNode,
     access,
     admin,
+    attempt,
     expect_accepted,
     expect_forbidden,
     expect_refusal,
@@ -191,6 +195,8 @@ def a_page_from_elsewhere_cannot_use_the_certificate_of_its_browser(folder):
         ({"Host": "evil.example"}, "rights", "http_names"),
         (rebound | {"Sec-Fetch-Site": "same-origin"}, "rights", "http_names"),
         ({"Origin": listed}, "login", "token"),
+        ({"Origin": "http://localhost"}, "login", "token"),
+        ({"Origin": "https://localhost", "Sec-Fetch-Site": "same-site"}, "login", "token"),
     ):
         expect_refusal(post(headers), kind, words, str(headers))
     with Http(node, None, certificate) as client:
@@ -201,6 +207,61 @@ def a_page_from_elsewhere_cannot_use_the_certificate_of_its_browser(folder):
     own = {"Host": "node1.example", "Origin": "https://node1.example"}
     expect_equal(post(own), None, "the refusal of the node's own page")
     expect_equal(post({"Origin": listed}, token), None, "the refusal of a listed page's token")
+
+
+@test
+def in_redis_too_a_token_decides_over_a_certificate(folder):
+    node, authority = TlsNode(folder), Authority(folder)
+    trust_authority(node, authority.file, "--produce", "**", "--connections", "1")
+    token = access(node, "add", "shop", "--produce", "/a").stdout.strip()
+    certificate = authority.issue("s7")
+    with Redis(node, None, certificate) as first:
+        first.produce("/a")
+        refusal = attempt(Redis, node, None, certificate)
+        expect(refusal and "maximum of connections" in refusal.text, "no refusal", refusal)
+        expect_equal(attempt(Redis, node, token, certificate), None, "the refusal of a token")
+        first.send("AUTH", "weir_" + "A" * 43)
+        first.send("XADD", "/a", "*", "data", "after a wrong token")
+        expect(first.wait_closed().startswith(b"-WRONGPASS"), "a wrong token is accepted")
+    expect_equal(stored(node, "/a"), ["x", "x"], "the events")
+
+
+@test
+def a_key_that_is_costly_to_use_ends_the_handshake(folder):
+    node, authority = TlsNode(folder), Authority(folder)
+    trust_authority(node, authority.file)
+
+    def log_in(exponent):
+        files = types.SimpleNamespace(file=f"{folder}/rsa.pem", key_file=f"{folder}/rsa.key")
+        made = run(
+            *("openssl", "req", "-x509", "-newkey", "rsa:2048", "-noenc", "-subj", "/CN=s7"),
+            *("-pkeyopt", f"rsa_keygen_pubexp:{exponent}"),
+            *("-addext", "basicConstraints=critical,CA:FALSE"),
+            *("-CA", authority.file, "-CAkey", authority.key_file),
+            *("-keyout", files.key_file, "-out", files.file),
+        )
+        expect_equal(made.returncode, 0, made.stderr)
+        try:
+            return attempt(Http, node, None, files)
+        except OSError as error:
+            return error
+
+    expect_equal(log_in(65537), None, "the refusal of an ordinary key")
+    for exponent in 2**40 + 1, 2**200 + 1:
+        expect(isinstance(log_in(exponent), OSError), f"the exponent {exponent} is used")
+
+
+@test
+def a_fleet_follows_a_change_of_its_authority(folder):
+    node, old, new = TlsNode(folder), Authority(folder, "old"), Authority(folder, "new")
+    trust_authority(node, bundle(f"{folder}/both.pem", old, new))
+    contexts = [tls_context(node, authority.issue("s7")) for authority in (old, new)]
+    pairs = [[Mqtt(node, context=context) for context in contexts] for _ in range(250)]
+    access(node, "change", "fleet", "--authority", new.file)
+    for ending, staying in pairs:
+        expect(b"does not trust its authority" in ending.wait_closed(), "no reason is told")
+        with staying:
+            staying.ping()
 
 
 @test

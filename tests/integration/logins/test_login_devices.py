@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """The MQTT session and the will of a device belong to its login."""
 
-from harness.logins import Authority, Provider
+from harness.logins import Authority, Provider, bundle
 from harness.mqtt import Message
 from harness.weir_test import SLOWNESS, expect, expect_equal, main, test, wait_until
 from login_clients import (
@@ -66,6 +66,44 @@ def a_will_is_published_after_an_expiry_but_not_after_a_block(folder):
         for client in expiring:
             client.wait_closed()
         wait_wills(node, "delayed", "expired", "old")
+
+
+@test
+def a_will_is_dropped_however_its_login_is_revoked(folder):
+    node, root = TlsNode(folder), Authority(folder)
+    branch = root.intermediate()
+    rights = ("--produce", "/status/{name}")
+    trust_authority(node, root.file, *rights)
+    access(node, "trust", "branch", "--authority", bundle(f"{folder}/branch.pem", branch))
+    with Provider(folder) as provider:
+        access(node, "trust", "company", *provider.trust_options)
+        access(node, "add", "staff", "--from", "company", "--claim", "team=a", *rights)
+        revoked = [
+            with_will(node, "moved", provider.token("moved", team="a")),
+            with_will(node, "stolen", certificate=branch.issue("stolen")),
+        ]
+        access(node, "change", "staff", "--claim", "team=b")
+        access(node, "block", "branch", "stolen")
+        for client in revoked:
+            client.wait_closed()
+        with_will(node, "last", certificate=branch.issue("last")).close()
+        wait_wills(node, "last")
+
+
+@test
+def a_token_and_a_login_with_equal_rights_keep_their_own_client_ids(folder):
+    node, authority = TlsNode(folder), Authority(folder)
+    rights = ("--read", "/news/**")
+    trust_authority(node, authority.file, *rights)
+    token, certificate = access(node, "add", "dash", *rights).stdout.strip(), authority.issue("s7")
+    with Mqtt(node, token, client_id="dash", **PERSISTENT) as first:
+        refusal = refusal_of(Mqtt, node, None, certificate, client_id="dash", **PERSISTENT)
+        expect_refusal(refusal, "login", "client id", "a stranger with equal rights")
+        first.ping()
+    Mqtt(node, None, certificate, client_id="s7", **PERSISTENT).close()
+    access(node, "remove", "devices")
+    with Mqtt(node, token, client_id="s7", **PERSISTENT) as successor:
+        expect(not successor.connack.has_session, "a token gets the session of a login")
 
 
 @test

@@ -241,7 +241,7 @@ def cut_off_nodes_check_logins_alone_and_catch_up_afterwards(folder):
         provider.rotate()
         offline.restart()
         expect_accepted(offline, provider.token("bob", old_key), reads=True)
-        wait_refused(offline, "expired", provider.token(key=old_key, lifetime=-61))
+        expect_refused(offline, "expired", provider.token(key=old_key, lifetime=-61))
         wait_refused(offline, "key", provider.token())
         wait_accepted(cut_off, provider.token())
         tails = [protocol(offline, blocked) for protocol in PROTOCOLS]
@@ -259,6 +259,18 @@ def cut_off_nodes_check_logins_alone_and_catch_up_afterwards(folder):
             wait_accepted(node, provider.token())
             wait_refused(node, "blocked", blocked)
         expect(not offline.alarms(), "a node without internet has an alarm", offline.alarms())
+
+
+@test
+def each_source_of_one_issuer_fetches_a_new_key(folder):
+    node = TlsNode(folder)
+    with Provider(folder) as provider:
+        for name in "one", "two":
+            access(node, "trust", name, *provider.trust_options)
+            access(node, "add", f"{name}s", "--from", name, "--claim", f"team={name}", *EVERYTHING)
+        provider.rotate()
+        for name in "one", "two":
+            wait_accepted(node, provider.token(team=name))
 
 
 @test
