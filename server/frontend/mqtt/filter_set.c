@@ -168,12 +168,13 @@ void filter_set_remove(struct filter_set *set, struct mqtt_filter *filter)
     free(filter);
 }
 
-// The time keeps dots apart if this node's earlier records have expired, and the others' have not.
-int filter_set_make_dot(struct filter_set *set, uint16_t actor, uint64_t now_ms,
+// A new session does not know this node's earlier dots, but the old session beyond a cut does. The
+// node's counter keeps them apart, because unlike the time it never goes back.
+int filter_set_make_dot(struct filter_set *set, uint16_t actor, uint64_t clock,
                         struct event_id *dot_out)
 {
     uint64_t last = version_vector_get(&set->seen, actor);
-    *dot_out = (struct event_id){last < now_ms ? now_ms : last + 1, actor};
+    *dot_out = (struct event_id){last < clock ? clock : last + 1, actor};
     return version_vector_set(&set->seen, actor, dot_out->counter);
 }
 
@@ -285,7 +286,7 @@ static void remove_unsubscribed(struct filter_set *set, const struct version_vec
 }
 
 int filter_set_merge(struct filter_set *set, const struct session_record *record, uint16_t actor,
-                     uint64_t now_ms)
+                     uint64_t clock)
 {
     __attribute__((cleanup(merge_deinit))) struct merge merge = {.set = set};
     if (decode_vector(record->seen, &merge.seen) || decode_vector(record->cursor, &merge.cursor)) {
@@ -295,7 +296,7 @@ int filter_set_merge(struct filter_set *set, const struct session_record *record
     uint64_t own = version_vector_get(&set->seen, actor);
     uint64_t theirs = version_vector_get(&merge.seen, actor);
     uint64_t last = own > theirs ? own : theirs;
-    merge.new_dot = (struct event_id){last < now_ms ? now_ms : last + 1, actor};
+    merge.new_dot = (struct event_id){last < clock ? clock : last + 1, actor};
     struct bytes rest = record->filters;
     for (uint32_t i = 0; i < record->filters_count; i++) {
         const struct record_filter filter = record_filter_next(&rest);

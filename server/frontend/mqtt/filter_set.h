@@ -92,8 +92,8 @@ void filter_set_change(struct filter_set *set, struct mqtt_filter *filter, uint8
                        uint32_t subscription_id, struct event_id dot);
 void filter_set_remove(struct filter_set *set, struct mqtt_filter *filter);
 
-// Makes the dot for a change at this node. ERR_MEMORY.
-int filter_set_make_dot(struct filter_set *set, uint16_t actor, uint64_t now_ms,
+// Makes the dot for a change at this node. `clock` is service_clock. ERR_MEMORY.
+int filter_set_make_dot(struct filter_set *set, uint16_t actor, uint64_t clock,
                         struct event_id *dot_out) MUST_CHECK;
 
 // Takes over the record's progress, and the changes that the set does not know. That can make a dot
@@ -101,7 +101,7 @@ int filter_set_make_dot(struct filter_set *set, uint16_t actor, uint64_t now_ms,
 // FILTER_SET_MERGED if there were such changes or owed retained values, 0, or ERR_MEMORY.
 enum { FILTER_SET_MERGED = 1 };
 int filter_set_merge(struct filter_set *set, const struct session_record *record, uint16_t actor,
-                     uint64_t now_ms) MUST_CHECK;
+                     uint64_t clock) MUST_CHECK;
 
 // Notes the record's changes as undone. ERR_MEMORY.
 int filter_set_discard(struct filter_set *set, const struct session_record *record) MUST_CHECK;

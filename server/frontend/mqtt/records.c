@@ -199,7 +199,7 @@ static int merge_record(struct device *device, const struct session_record *reco
         return 0;
     }
     return filter_set_merge(&device->filters, record, service_actor(service),
-                            service_wall_ms(service));
+                            service_clock(service));
 }
 
 // Merges this node's record, or those of the others. ERR_MEMORY.

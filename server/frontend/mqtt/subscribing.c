@@ -148,8 +148,8 @@ static int apply_packet(struct filter_change *change, const struct packet *packe
 {
     struct device *device = change->device;
     if (broker_copy_end(device->broker, &change->end) ||
-        filter_set_make_dot(&device->filters, service_actor(device_service(device)), change->now_ms,
-                            &change->dot)) {
+        filter_set_make_dot(&device->filters, service_actor(device_service(device)),
+                            service_clock(device_service(device)), &change->dot)) {
         return ERR_MEMORY;
     }
     struct bytes rest = packet->filters.filters;
