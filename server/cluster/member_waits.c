@@ -20,7 +20,7 @@ struct member_wait {
     struct call *call;
     struct instant deadline;
     struct event_id own_last;     // MEMBERS_HOLD_OURS
-    struct version_vector theirs; // WE_HOLD_THEIRS
+    struct version_vector theirs; // the other kinds
 };
 
 static void timer_expired(struct timer *timer)
@@ -149,6 +149,9 @@ static bool is_satisfied(const struct member_waits *waits, const struct member_w
 {
     if (wait->call->awaited == MEMBERS_HOLD_OURS) {
         return is_own_event_spread(waits, wait->own_last);
+    }
+    if (wait->call->awaited == WE_SHOW_THEIRS) {
+        seen = store_port_shown(waits->service->port);
     }
     return version_vector_includes(seen, &wait->theirs) || lacks_overdue(waits, wait, seen);
 }

@@ -168,6 +168,7 @@ enum awaited {
     AWAITED_NOTHING,
     MEMBERS_HOLD_OURS, // the linked members hold the events that this node has written
     WE_HOLD_THEIRS,    // this node holds the events that the linked members have announced
+    WE_SHOW_THEIRS,    // and its clients can read them, because it has their causes too
 };
 
 // Waits for that state, for two seconds at most, and not for a node that is known to be sick. The

@@ -89,7 +89,7 @@ static void await_members(struct broker *broker)
     }
     list_append_all(&broker->awaited, &broker->waiting);
     broker->await_id = ++broker->last_request;
-    if (session_await_members(broker->session, broker->await_id, WE_HOLD_THEIRS)) {
+    if (session_await_members(broker->session, broker->await_id, WE_SHOW_THEIRS)) {
         end_await(broker);
     }
 }

@@ -1,6 +1,8 @@
-// The sessions and wills of clients that are offline, while clocks jump and nodes are retired.
+// The sessions and wills of clients that are offline, while clocks jump, links are slow and nodes
+// are retired.
 
 #include "server/frontend/frontend.h"
+#include "server/session/node_facts.h"
 #include "tests/unit/check_main.h"
 #include "tests/unit/server/retention/keeper_fixture.h"
 
@@ -28,6 +30,14 @@ static void open_cluster(unsigned nodes)
     }
 }
 
+static void send_packet(const struct client *client, struct bytes packet)
+{
+    size_t taken;
+    size_t wanted;
+    ck_assert_int_eq(FRONTEND_MQTT.feed(client->frontend, packet, cluster.now, &taken, &wanted), 0);
+    ck_assert_uint_eq(taken, packet.length);
+}
+
 static void send_connect(const struct client *client)
 {
     uint8_t packet[] = "\x10?\0\4MQTT\5?\0\0\5\x11????\0\1?\5\x18????\0\1?\0\0";
@@ -38,12 +48,7 @@ static void send_connect(const struct client *client)
     store_be32(packet + 14, client->expiry_s);
     store_be32(packet + 23, client->will_delay_s);
     packet[20] = packet[29] = (uint8_t)client->id;
-    size_t taken;
-    size_t wanted;
-    ck_assert_int_eq(FRONTEND_MQTT.feed(client->frontend, bytes_of(packet, length), cluster.now,
-                                        &taken, &wanted),
-                     0);
-    ck_assert_uint_eq(taken, length);
+    send_packet(client, bytes_of(packet, length));
 }
 
 static void begin_connect(struct client *client, unsigned node)
@@ -99,6 +104,17 @@ static bool visit(struct client *client, unsigned node)
     const bool has_session = connect_to(client, node);
     drop(client);
     return has_session;
+}
+
+// Subscribes with QoS 1 to a topic of one letter.
+static void subscribe(struct client *client, char topic)
+{
+    const uint8_t packet[] = {0x82, 7, 0, 1, 0, 0, 1, (uint8_t)topic, 1};
+    struct iovec piece;
+    send_packet(client, bytes_of(packet, sizeof packet));
+    ck_assert(await_output(client, SETTLE_MS, &piece));
+    ck_assert_uint_eq(*(const uint8_t *)piece.iov_base, 0x90);
+    FRONTEND_MQTT.sent(client->frontend, piece.iov_len);
 }
 
 static void move_clock(unsigned node, int64_t ms)
@@ -244,6 +260,55 @@ START_TEST(a_slow_member_does_not_hold_up_a_delayed_will)
 }
 END_TEST
 
+START_TEST(a_filter_from_after_a_clock_went_back_survives_the_old_session_beyond_a_cut)
+{
+    struct client client = {.id = 'a', .expiry_s = DAY_S};
+    struct iovec piece;
+    open_cluster(2);
+    ck_assert(!connect_to(&client, 0));
+    subscribe(&client, 'x');
+    drop(&client);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_cut(&cluster, 0, 1);
+    move_clock(0, -HOUR_MS);
+    ck_assert(!visit(&(struct client){.id = 'a', .is_clean = true}, 0));
+    ck_assert(!connect_to(&client, 0));
+    subscribe(&client, 'y');
+    drop(&client);
+    produce_to(0, "/y", 1, 1);
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    ck_assert(visit(&client, 1));
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 60000);
+    ck_assert(connect_to(&client, 1));
+    ck_assert(await_output(&client, SETTLE_MS, &piece));
+    ck_assert_uint_eq(*(const uint8_t *)piece.iov_base, 0x32);
+    drop(&client);
+    keeper_cluster_close();
+}
+END_TEST
+
+// --- Slow links --------------------------------------------------------------------------------
+
+// The client moves before node 1 has announced that it holds the cause.
+START_TEST(a_client_that_moves_waits_for_a_record_whose_cause_is_late)
+{
+    struct client client = {.id = 'a', .expiry_s = DAY_S};
+    open_cluster(3);
+    cluster_part(&cluster, 0, 2, true);
+    cluster_produce(&cluster, 0, 1, 10);
+    cluster_settle(&cluster);
+    ck_assert(!connect_to(&client, 1));
+    const uint16_t actor = cluster.nodes[1].identity.actor;
+    ck_assert_uint_eq(cluster_held(&cluster, 2, actor), cluster_held(&cluster, 1, actor));
+    ck_assert_uint_lt(version_vector_get(service_served(cluster.nodes[2].service), actor),
+                      cluster_held(&cluster, 2, actor));
+    ck_assert(visit(&(struct client){.id = 'a', .expiry_s = DAY_S}, 2));
+    drop(&client);
+    keeper_cluster_close();
+}
+END_TEST
+
 // --- Retired nodes -----------------------------------------------------------------------------
 
 // The members hear nothing of the end of these connections. Returns the node's actor.
@@ -383,6 +448,8 @@ int main(void)
     suite_add(suite, a_connected_client_renews_its_record_before_a_jump_is_believed);
     suite_add(suite, a_jump_of_the_clock_neither_hastens_nor_loses_a_delayed_will);
     suite_add(suite, a_slow_member_does_not_hold_up_a_delayed_will);
+    suite_add(suite, a_filter_from_after_a_clock_went_back_survives_the_old_session_beyond_a_cut);
+    suite_add(suite, a_client_that_moves_waits_for_a_record_whose_cause_is_late);
     suite_add(suite, one_member_publishes_the_wills_of_a_retired_node);
     suite_add(suite, those_wills_wait_for_a_member_to_which_the_clients_may_have_moved);
     suite_add(suite, a_client_whose_first_record_is_being_stored_has_returned);
