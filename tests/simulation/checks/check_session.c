@@ -256,6 +256,9 @@ static bool find_stale_value(struct session_view *view, struct reason *why_out)
         if (value != NO_MESSAGE && view->book->messages[value].has_plain_copy) {
             continue; // the device cannot tell that copy from a value
         }
+        if (newest == NO_MESSAGE && !(view->followed >> topic & 1)) {
+            continue; // a SUBSCRIBE gets nothing for a value that was cleared before it
+        }
         if (value != newest) {
             (void)reason_set(why_out, 0,
                              "device %u at m%u has message %d as the value of %s, but message %d "
