@@ -235,7 +235,8 @@ static bool may_lack_receipt(const struct device_book *book, const struct device
     bool has_moved = book->moves[message->device] != message->moves ||
                      (writer->is_up &&
                       device_book_has_late_record(book, message->device, writer, message->sent_ns));
-    return (earlier->machine == writer->index && writer->disk_life != earlier->disk_life) ||
+    return message->was_discarded ||
+           (earlier->machine == writer->index && writer->disk_life != earlier->disk_life) ||
            ((message->was_missed || book->has_forgotten[message->device]) && has_moved &&
             !health_are_all_sound(world, writer->index, message->sent_ns));
 }
@@ -308,12 +309,16 @@ static void take_state(struct device_book *book, const struct machine *writer, u
                                 sizeof *book->records);
     book->records[book->records_count++] = (struct stored_record){record->id, device};
     book->has_forgotten[device] |= !event_id_is_none(record->forgotten);
-    // An abandoned CONNECT that is served late hides the receipts that its node lacks.
+    // An abandoned CONNECT that is served late hides the receipts that its node lacks. If it asks
+    // for a clean start, the node must discard them all.
     bool is_first = event_id_compare(record->connection, record->id) == 0;
     bool is_stray = is_first && writer->index != book->machines[device];
-    for (uint32_t i = 0; is_stray && i < book->messages_count; i++) {
+    bool is_clean = event_id_compare(record->clean_start, record->id) == 0;
+    for (uint32_t i = 0; is_first && i < book->messages_count; i++) {
         struct device_message *message = &book->messages[i];
-        message->was_missed |= message->device == device && message->acked_rounds < message->rounds;
+        bool is_open = message->device == device && message->acked_rounds < message->rounds;
+        message->was_missed |= is_open && is_stray;
+        message->was_discarded |= is_open && is_clean;
     }
     // A later connection beyond a cut can get a lower id. It then seems to have ended the exchange.
     for (uint32_t i = 0; is_first && i < book->repeats_count; i++) {

@@ -34,6 +34,7 @@ struct device_message {
     uint32_t acked_rounds;
     bool is_in_round;    // the next attempt has the DUP flag
     bool was_missed;     // a node may have accepted its device without having its receipt
+    bool was_discarded;  // a node has served a clean start while its exchange was open
     bool has_plain_copy; // it is retained, and was stored again without that flag
     uint32_t machines;   // a bit for each one that an attempt went to
     uint32_t moves;      // of its device, before the first attempt
