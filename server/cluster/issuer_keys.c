@@ -1,7 +1,8 @@
-// Nobody knows whether a stored set or an own fetch is newer, because counters are not times. So a
-// node prefers its fetch unless the set was stored after the fetch began, and it asks the issuer
-// again whenever another set arrives. An issuer's servers may disagree for a while. To keep the
-// members from overwriting each other then, only a scheduled fetch stores the same keys again.
+// Nobody knows whether a stored set or an own fetch is newer, because counters are not times. So
+// when a different set arrives, a node keeps its keys and asks the issuer at once. Only if that
+// fails does it take the stored set, provided that this was stored after its own fetch began. An
+// issuer's servers may disagree for a while. To keep the members from overwriting each other then,
+// a node corrects a stored set in this way at most once an hour.
 
 #include "server/cluster/issuer_keys.h"
 
@@ -12,23 +13,28 @@
 
 enum {
     FETCH_PERIOD_MS = 3600 * 1000,
-    WISH_PERIOD_MS = 60 * 1000,
+    REQUEST_PERIOD_MS = 60 * 1000,
     FETCH_AGAIN_MS = 5000, // after the first failure; it doubles up to FETCH_PERIOD_MS
     STORE_AGAIN_MS = 5000,
     ALARM_AFTER_MS = 24 * 3600 * 1000,
 };
 
+enum fetch_cause { CAUSE_SCHEDULE, CAUSE_STORED_SET, CAUSE_CLIENT };
+
 struct issuer {
     struct fetched_set set;
     struct uuid keys_id;
     char name[ACCESS_NAME_BYTES_MAX + 1];
+    uint64_t keys_counter; // of the node's clock when the fetch of `set.keys` began
+    bool has_fetched;      // a fetch of this process has succeeded
 
     struct key_fetch *fetch; // NULL: none is running
     uint64_t fetch_counter;  // of the node's clock when it began
-    bool is_scheduled;       // it was due, and not only wished for
+    enum fetch_cause cause;
     struct instant fetch_at;
 
-    struct event_id reviewed; // the stored set that was last compared with the fetched one
+    struct event_id reviewed;  // the stored set that was last compared with the fetched one
+    struct instant correct_at; // CAUSE_STORED_SET stores no keys before
     bool needs_store;
 
     int64_t pause_ms; // after the last failure; 0: the last fetch has succeeded
@@ -44,6 +50,22 @@ static struct issuer *issuer_of(struct list_node *link)
 static struct instant in_ms(const struct cluster_access *access, int64_t ms)
 {
     return instant_add(access->service->now, duration_ms(ms));
+}
+
+// No member would raise the alarm for keys that a retired node has stored.
+static bool is_of_former_member(const struct cluster_access *access, struct event_id id)
+{
+    if (!access->cluster || event_id_is_none(id)) {
+        return false;
+    }
+    struct member_names walk = {0};
+    struct replica_member member;
+    while (member_names_next(&walk, access->cluster, &member)) {
+        if (member.actor == id.actor) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static bool is_own_event(const struct cluster_access *access, struct event_id id)
@@ -99,13 +121,21 @@ static int add_issuer(struct cluster_access *access, const struct access_event *
         return ERR_MEMORY;
     }
     issuer->set.source = source->about;
-    issuer->set.wish_at = access->service->now;
+    issuer->set.request_at = access->service->now;
     issuer->keys_id = access_keys_id(&source->about, terms);
     memcpy(issuer->name, source->name.data, source->name.length);
     // The request that has made or changed the source here has just fetched its keys.
-    const struct event_id stored = access_fold_latest(&access->fold, &issuer->keys_id);
+    struct event_id id;
+    const struct bytes stored = access_stored_keys(&access->fold, &issuer->keys_id, &id);
     const bool is_fresh =
-        access->cluster && access->cluster->is_running && is_own_event(access, stored);
+        access->cluster && access->cluster->is_running && is_own_event(access, id);
+    if (is_fresh && buffer_append(&issuer->set.keys, stored)) {
+        free(issuer);
+        return ERR_MEMORY;
+    }
+    issuer->has_fetched = is_fresh;
+    issuer->keys_counter = id.counter;
+    issuer->correct_at = access->service->now;
     issuer->fetch_at = in_ms(access, is_fresh ? FETCH_PERIOD_MS : 0);
     issuer->set.is_fetching = !is_fresh;
     list_init(&issuer->set.link);
@@ -154,9 +184,29 @@ void issuer_keys_follow(struct cluster_access *access)
 
 // --- Fetching ----------------------------------------------------------------------------------
 
+static void publish_keys(struct cluster_access *access)
+{
+    access->fold.logins_version++;
+    access->is_stale = true;
+}
+
+static void yield_to_later_set(struct cluster_access *access, struct issuer *issuer)
+{
+    struct buffer *own = &issuer->set.keys;
+    struct event_id id;
+    const struct bytes stored = access_stored_keys(&access->fold, &issuer->keys_id, &id);
+    if (own->length > 0 && id.counter > issuer->keys_counter &&
+        !bytes_equal(stored, buffer_bytes(own))) {
+        buffer_clear(own);
+        issuer->needs_store = false;
+        publish_keys(access);
+    }
+}
+
 static void note_failure(struct cluster_access *access, struct issuer *issuer,
                          const struct reason *why)
 {
+    yield_to_later_set(access, issuer);
     if (issuer->pause_ms == 0) {
         issuer->failing_since = access->service->now;
     }
@@ -183,20 +233,24 @@ static int take_keys(struct cluster_access *access, struct issuer *issuer, struc
         }
         buffer_deinit(&set->keys);
         set->keys = copy;
+        publish_keys(access);
     }
-    struct event_id stored;
-    (void)access_stored_keys(&access->fold, &issuer->keys_id, &stored);
-    if (is_new || stored.counter > set->counter) {
-        access->fold.logins_version++;
-        access->is_stale = true;
+    issuer->keys_counter = issuer->fetch_counter;
+    issuer->has_fetched = true;
+    struct event_id id;
+    const struct bytes stored = access_stored_keys(&access->fold, &issuer->keys_id, &id);
+    if (issuer->cause != CAUSE_STORED_SET) {
+        issuer->needs_store |= is_new || issuer->cause == CAUSE_SCHEDULE;
+    } else if (!bytes_equal(fetched, stored) &&
+               instant_reached(issuer->correct_at, access->service->now)) {
+        issuer->needs_store = true;
+        issuer->correct_at = in_ms(access, FETCH_PERIOD_MS);
     }
-    set->counter = issuer->fetch_counter;
-    issuer->needs_store |= is_new || issuer->is_scheduled;
     if (issuer->pause_ms != 0) {
         service_log(access->service, LOG_INFO, "fetched the keys of %s again", issuer->name);
     }
-    // Otherwise steady wishes would put off the fetch that may replace a wrong stored set.
-    if (issuer->is_scheduled) {
+    // Otherwise steady requests would put off the fetch that may replace a wrong stored set.
+    if (issuer->cause == CAUSE_SCHEDULE) {
         issuer->fetch_at = in_ms(access, FETCH_PERIOD_MS);
     }
     issuer->pause_ms = 0;
@@ -248,10 +302,11 @@ struct key_fetch *issuer_keys_begin_fetch(struct cluster_access *access,
     return access->keys.fetcher->begin_fetch(access->keys.fetcher, &order);
 }
 
-static void begin_fetch(struct cluster_access *access, struct issuer *issuer, bool is_scheduled)
+static void begin_fetch(struct cluster_access *access, struct issuer *issuer,
+                        enum fetch_cause cause)
 {
     const struct login_terms terms = terms_of(access, issuer);
-    issuer->is_scheduled = is_scheduled;
+    issuer->cause = cause;
     issuer->fetch_counter = store_clock(access->service->node->store);
     issuer->fetch = issuer_keys_begin_fetch(access, &terms);
     if (!issuer->fetch) {
@@ -267,7 +322,7 @@ static bool review_stored(const struct cluster_access *access, struct issuer *is
     const bool is_same = bytes_equal(stored, buffer_bytes(&issuer->set.keys));
     const bool is_new = event_id_compare(id, issuer->reviewed) != 0;
     issuer->reviewed = id;
-    issuer->needs_store &= !is_same;
+    issuer->needs_store &= !is_same || is_of_former_member(access, id);
     return is_new && !is_same && issuer->set.keys.length > 0;
 }
 
@@ -280,20 +335,22 @@ static struct instant fetch_if_due(struct cluster_access *access, struct issuer 
     const bool is_doubtful = review_stored(access, issuer);
     const bool is_scheduled = instant_reached(issuer->fetch_at, now);
     pthread_mutex_lock(&shared->lock);
-    set->is_wished |= is_doubtful;
-    const bool is_granted = set->is_wished && instant_reached(set->wish_at, now);
+    const bool is_granted = set->is_requested && instant_reached(set->request_at, now);
     if (is_granted) {
-        set->wish_at = in_ms(access, WISH_PERIOD_MS);
+        set->request_at = in_ms(access, REQUEST_PERIOD_MS);
     }
-    const bool begins = is_scheduled || is_granted;
+    const bool begins = is_scheduled || is_doubtful || is_granted;
     set->is_fetching = begins;
-    set->is_wished &= !begins;
-    const struct instant wish_at = set->is_wished ? set->wish_at : INSTANT_NEVER;
+    set->is_requested &= !begins;
+    const struct instant request_at = set->is_requested ? set->request_at : INSTANT_NEVER;
     pthread_mutex_unlock(&shared->lock);
     if (!begins) {
-        return instant_earlier(issuer->fetch_at, wish_at);
+        return instant_earlier(issuer->fetch_at, request_at);
     }
-    begin_fetch(access, issuer, is_scheduled);
+    begin_fetch(access, issuer,
+                is_scheduled  ? CAUSE_SCHEDULE
+                : is_doubtful ? CAUSE_STORED_SET
+                              : CAUSE_CLIENT);
     // After a failure, the next turn tells the loops.
     return issuer->fetch ? INSTANT_NEVER : in_ms(access, 1);
 }
@@ -306,8 +363,9 @@ static bool is_worth_storing(const struct cluster_access *access, const struct i
     const struct access_fold *fold = &access->fold;
     struct event_id id;
     const struct bytes stored = access_stored_keys(fold, &issuer->keys_id, &id);
-    return issuer->needs_store && id.counter <= issuer->set.counter &&
-           !bytes_equal(stored, buffer_bytes(&issuer->set.keys));
+    return issuer->needs_store && id.counter <= issuer->keys_counter &&
+           (!bytes_equal(stored, buffer_bytes(&issuer->set.keys)) ||
+            is_of_former_member(access, id));
 }
 
 // The event supersedes the members' sets, so this node must know them, and its own last one.
@@ -394,7 +452,8 @@ void issuer_keys_raise_alarms(const struct cluster_access *access, struct alarm_
         const struct issuer *issuer = issuer_of(link);
         const struct event_id stored = access_fold_latest(&access->fold, &issuer->keys_id);
         const struct instant due = instant_add(issuer->failing_since, duration_ms(ALARM_AFTER_MS));
-        const bool is_supplier = issuer->set.keys.length > 0 || is_own_event(access, stored);
+        const bool is_supplier = issuer->has_fetched || is_own_event(access, stored) ||
+                                 is_of_former_member(access, stored);
         if (issuer->pause_ms != 0 && is_supplier && instant_reached(due, access->service->now)) {
             alarm_raise(set, ALARM_ISSUER_KEYS, subject++,
                         "the keys of %s are over a day old, so new JWTs may be refused: %s",

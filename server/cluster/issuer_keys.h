@@ -1,5 +1,6 @@
 // Keeps the keys of the trusted issuers current: fetches them, offers them to the loops
-// (fetched_keys.h), and stores them for the members that cannot reach an issuer. Of the first loop.
+// (fetched_keys.h), and stores them for the members that cannot reach an issuer.
+// Only the first loop calls these functions.
 #pragma once
 
 #include "proto/model/access/login_terms.h"
@@ -32,9 +33,11 @@ void issuer_keys_deinit(struct cluster_access *access);
 // between a change of the fold and the next publication of access.
 void issuer_keys_follow(struct cluster_access *access);
 
-// Each turn: the first takes the results of fetches, then access is published, and the second tells
-// the loops that those fetches are over, begins others, and stores keys.
+// Takes the results of fetches. Each turn calls it before access is published.
 void issuer_keys_collect(struct cluster_access *access);
+
+// Tells the loops that those fetches are over, begins others, and stores keys. Each turn calls it
+// after access is published.
 void issuer_keys_turn(struct cluster_access *access);
 
 // The outcome of cluster_access_store_keys, and the id of its event unless it has failed.

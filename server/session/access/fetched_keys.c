@@ -1,4 +1,5 @@
-// The loops only note their wishes here. server/cluster/issuer_keys.c fetches, and fills the sets.
+// The loops only note their requests here. server/cluster/issuer_keys.c fetches, and fills the
+// sets.
 
 #include "server/session/access/fetched_keys.h"
 
@@ -42,8 +43,7 @@ struct bytes fetched_keys_in_use(const struct node *node, const struct access_fo
     const struct bytes stored = access_stored_keys(fold, &keys_id, &id);
     const struct fetched_set *set =
         node->fetched_keys ? fetched_keys_set_of(node->fetched_keys, source) : NULL;
-    return set && set->keys.length > 0 && id.counter <= set->counter ? buffer_bytes(&set->keys)
-                                                                     : stored;
+    return set && set->keys.length > 0 ? buffer_bytes(&set->keys) : stored;
 }
 
 void fetched_keys_notify(void *fetched_keys)
@@ -64,10 +64,10 @@ bool fetched_keys_want(struct service *service, const struct uuid *source)
     // A fetch may have ended since this loop adopted the access that lacks the key.
     bool is_outdated = service->access_version != atomic_load(&service->node->access_version);
     bool is_soon =
-        set && (is_outdated || set->is_fetching || instant_reached(set->wish_at, service->now));
-    bool is_new = set && !is_outdated && !set->is_fetching && !set->is_wished;
+        set && (is_outdated || set->is_fetching || instant_reached(set->request_at, service->now));
+    bool is_new = set && !is_outdated && !set->is_fetching && !set->is_requested;
     if (is_new) {
-        set->is_wished = true;
+        set->is_requested = true;
     }
     pthread_mutex_unlock(&fetched->lock);
     if (is_new) {

@@ -1,4 +1,4 @@
-// The keys that this node has fetched from each issuer, and the loops' wishes for newer ones.
+// The keys that this node has fetched from each issuer, and the loops' requests for newer keys.
 #pragma once
 
 #include <pthread.h>
@@ -16,14 +16,13 @@ struct fetched_set {
     struct list_node link;
     struct uuid source;
 
-    // Of the first loop.
-    struct buffer keys; // empty: no fetch has succeeded
-    uint64_t counter;   // of the node's clock when that fetch began
+    // Only the first loop uses this. It is empty while the node relies on the stored set.
+    struct buffer keys;
 
     // Under the lock.
     bool is_fetching;
-    bool is_wished;
-    struct instant wish_at; // a wish has to wait until then
+    bool is_requested;         // a client has named a key that the set lacks
+    struct instant request_at; // a requested fetch has to wait until then
 };
 
 // The first loop owns the sets, and holds the lock while it changes the list.
@@ -32,7 +31,7 @@ struct fetched_keys {
     pthread_mutex_t lock;
     struct list_node sets;
     bool is_closed;       // under the lock: the node fetches nothing any more
-    atomic_bool has_news; // a wish, or the result of a fetch
+    atomic_bool has_news; // a request, or the result of a fetch
 };
 
 // NULL: the source has no set. The first loop's thread, or under the lock.
@@ -46,8 +45,8 @@ void fetched_keys_notify(void *fetched_keys);
 struct bytes access_stored_keys(const struct access_fold *fold, const struct uuid *keys_id,
                                 struct event_id *id_out);
 
-// Returns the key set by which this node checks the source's JWTs: its fixed keys, or else the
-// newer of this node's fetch and the stored set. It may be empty. Whoever changes a result raises
+// Returns the key set by which this node checks the source's JWTs: its fixed keys, or else this
+// node's fetch, or else the stored set. It may be empty. Whoever changes a result raises
 // `logins_version` of the fold, and publishes the access anew. The first loop's thread.
 struct bytes fetched_keys_in_use(const struct node *node, const struct access_fold *fold,
                                  const struct uuid *source, const struct login_terms *terms);

@@ -75,7 +75,7 @@ static struct key_fetch *begin_fetch(struct key_fetcher *seam, const struct key_
     fetch->result = KEY_FETCH_RUNNING;
     list_init(&fetch->link);
     list_append(&slow_fetches, &fetch->link);
-    if (!bytes_equal(order->issuer, bytes_of_text(SLOW_ISSUER))) {
+    if (!fetch->fetcher->is_slow && !bytes_equal(order->issuer, bytes_of_text(SLOW_ISSUER))) {
         finish_fetch(fetch);
     }
     return fetch;

@@ -13,6 +13,7 @@
 struct fake_fetcher {
     struct key_fetcher seam;
     const char *key_id; // of the only key that this node gets; NULL: it cannot reach the provider
+    bool is_slow;       // every issuer answers as SLOW_ISSUER does
     unsigned begun;
     unsigned open; // not ended yet
 };

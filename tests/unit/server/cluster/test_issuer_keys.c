@@ -137,7 +137,7 @@ START_TEST(keys_are_fetched_hourly_and_stored_only_when_they_change)
 }
 END_TEST
 
-START_TEST(wishes_begin_one_fetch_a_minute)
+START_TEST(unknown_keys_begin_one_fetch_a_minute)
 {
     open_with_company(1);
     ck_assert(want(0));
@@ -215,12 +215,44 @@ START_TEST(a_site_without_internet_gets_the_keys_and_no_alarm)
 }
 END_TEST
 
+// Node 0 has stored the keys.
+static void retire_supplier(void)
+{
+    struct cluster_node *node = &cluster.nodes[1];
+    const struct request request = {
+        .kind = REQUEST_CLUSTER,
+        .id = ++node->request_id,
+        .cluster = {CLUSTER_RETIRE, node_actor(cluster.nodes[0].node), .is_forced = true}};
+    cluster_node_close(&cluster, 0);
+    cluster_pass_ms(&cluster, 20000);
+    session_set_administrator(node->session);
+    ck_assert_int_eq(session_submit(node->session, &request, cluster.now), 0);
+    node->is_woken = true;
+    cluster_pass_ms(&cluster, 5000);
+}
+
+START_TEST(the_keys_of_a_retired_node_raise_the_alarm_until_a_member_fetches_them)
+{
+    logins_open(3);
+    fetchers[1].key_id = fetchers[2].key_id = NULL;
+    logins_trust(0, "company", ISSUER);
+    cluster_pass_ms(&cluster, 100);
+    retire_supplier();
+    logins_leap_minutes(24 * 60 + 1);
+    ck_assert(logins_have_alarm(1, "issuer_keys") && logins_have_alarm(2, "issuer_keys"));
+    fetchers[1].key_id = "k1";
+    logins_leap_minutes(61);
+    ck_assert(!logins_have_alarm(1, "issuer_keys") && !logins_have_alarm(2, "issuer_keys"));
+    logins_close();
+}
+END_TEST
+
 START_TEST(a_node_that_may_not_produce_uses_new_keys_and_stores_them_later)
 {
     open_with_company(2);
     cluster_node_close(&cluster, 0);
     cluster_part(&cluster, 0, 1, true);
-    fetchers[0].key_id = "k2";
+    provider_publish("k2");
     logins_open_node(0);
     cluster_pass_ms(&cluster, 100);
     ck_assert(!atomic_load(&cluster.nodes[0].node->view.may_produce));
@@ -247,22 +279,55 @@ static void store_apart(unsigned busy_index)
     provider_publish("k3");
     ck_assert(want(0));
     logins_leap_minutes(1);
-    part(false);
 }
 
-START_TEST(an_older_set_that_arrives_late_does_not_replace_the_fetched_one)
+START_TEST(an_older_set_that_arrives_late_never_replaces_the_fetched_one)
 {
     store_apart(1);
-    ck_assert(is_stored(0, "k2") && logins_use_key(0, "company", "k3"));
-    logins_leap_minutes(60);
+    fetchers[0].is_slow = true;
+    part(false);
+    ck_assert(is_stored(0, "k2") && is_in_use(0, "k3"));
+    provider_answer_slow();
+    cluster_pass_ms(&cluster, 100);
+    ck_assert(logins_use_key(0, "company", "k3"));
     ck_assert(is_stored(1, "k3") && logins_use_key(1, "company", "k3"));
     logins_close();
+}
+END_TEST
+
+START_TEST(the_keys_that_trust_has_fetched_are_kept_until_the_issuer_answers)
+{
+    open_with_company(2);
+    fetchers[0].is_slow = true;
+    fetchers[1].key_id = "withdrawn";
+    ck_assert(want(1));
+    ck_assert(is_stored(0, "withdrawn") && is_in_use(0, "k1"));
+    fetchers[1].key_id = NULL;
+    provider_answer_slow();
+    cluster_pass_ms(&cluster, 100);
+    ck_assert(is_in_use(0, "k1") && is_in_use(1, "k1"));
+    logins_close();
+}
+END_TEST
+
+START_TEST(unknown_keys_do_not_delay_the_new_key_of_a_member)
+{
+    for (int is_down = 0; is_down < 2; is_down++) {
+        open_with_company(2);
+        ck_assert(want(0) && !want(0));
+        provider_publish("k2");
+        fetchers[0].key_id = is_down ? NULL : "k2";
+        ck_assert(want(1));
+        ck_assert(is_in_use(0, "k2"));
+        logins_close();
+    }
 }
 END_TEST
 
 START_TEST(a_newer_stored_set_replaces_the_fetched_one)
 {
     store_apart(0);
+    part(false);
     ck_assert(logins_use_key(0, "company", "k3") && logins_use_key(1, "company", "k3"));
     logins_close();
 }
@@ -284,7 +349,7 @@ START_TEST(a_newer_set_with_a_lower_id_makes_the_node_fetch)
 }
 END_TEST
 
-START_TEST(members_that_get_different_keys_do_not_overwrite_each_other)
+START_TEST(members_that_get_different_keys_correct_each_other_once_an_hour)
 {
     open_with_company(2);
     fetchers[1].key_id = "k2";
@@ -294,7 +359,7 @@ START_TEST(members_that_get_different_keys_do_not_overwrite_each_other)
         (void)want(1);
         cluster_pass_ms(&cluster, 61000);
     }
-    ck_assert_uint_eq(access_of(0)->events_taken, events + 1);
+    ck_assert_uint_eq(access_of(0)->events_taken, events + 3);
     ck_assert(logins_use_key(0, "company", "k1") && logins_use_key(1, "company", "k2"));
     logins_close();
 }
@@ -356,15 +421,18 @@ int main(void)
     suite_add(suite, trust_and_a_change_fail_if_the_fetch_does);
     suite_add(suite, a_slow_issuer_holds_up_no_other_request);
     suite_add(suite, keys_are_fetched_hourly_and_stored_only_when_they_change);
-    suite_add(suite, wishes_begin_one_fetch_a_minute);
+    suite_add(suite, unknown_keys_begin_one_fetch_a_minute);
     suite_add(suite, a_client_is_told_to_wait_until_the_fetched_keys_are_published);
     suite_add(suite, failures_keep_the_keys_and_raise_an_alarm_after_a_day);
     suite_add(suite, a_site_without_internet_gets_the_keys_and_no_alarm);
+    suite_add(suite, the_keys_of_a_retired_node_raise_the_alarm_until_a_member_fetches_them);
     suite_add(suite, a_node_that_may_not_produce_uses_new_keys_and_stores_them_later);
-    suite_add(suite, an_older_set_that_arrives_late_does_not_replace_the_fetched_one);
+    suite_add(suite, an_older_set_that_arrives_late_never_replaces_the_fetched_one);
+    suite_add(suite, the_keys_that_trust_has_fetched_are_kept_until_the_issuer_answers);
+    suite_add(suite, unknown_keys_do_not_delay_the_new_key_of_a_member);
     suite_add(suite, a_newer_stored_set_replaces_the_fetched_one);
     suite_add(suite, a_newer_set_with_a_lower_id_makes_the_node_fetch);
-    suite_add(suite, members_that_get_different_keys_do_not_overwrite_each_other);
+    suite_add(suite, members_that_get_different_keys_correct_each_other_once_an_hour);
     suite_add(suite, keys_of_an_earlier_issuer_never_count);
     suite_add(suite, a_node_that_only_reads_fetches_keys_too);
     suite_add(suite, a_removed_issuer_is_not_asked_again);
