@@ -360,7 +360,8 @@ static const struct option_row rows[] = {
      "The JWTs must be meant for this audience. Do not use the id of a client",
      AS_TEXT(struct access_options, action.audience), .is_once = true, .is_usual = true},
     {"issuer-ca", 0, "FILE", &source_group,
-     "Trust these authorities (PEM) when fetching the keys, instead of the system's",
+     "Trust these authorities (PEM) when fetching the keys, instead of the system's. A change with "
+     "--issuer alone removes them",
      AS_TEXT(struct access_options, issuer_ca_file), .complete = COMPLETE_FILE, .is_once = true},
     {"keys", 0, "FILE", &source_group,
      "Use these public keys (JWKS) for a provider that no node can reach",

@@ -61,9 +61,8 @@ static struct bytes given_or(struct bytes given, struct bytes kept)
 
 static struct login_terms change_source(const struct login_terms *asked, struct login_terms source)
 {
-    if (asked->keys.length > 0) {
+    if (asked->issuer.length > 0 || asked->issuer_ca.length > 0 || asked->keys.length > 0) {
         source.issuer_ca = (struct bytes){0};
-    } else if (asked->issuer.length > 0 || asked->issuer_ca.length > 0) {
         source.keys = (struct bytes){0};
     }
     return (struct login_terms){

@@ -253,6 +253,21 @@ START_TEST(a_large_source_reaches_the_members_and_survives_a_restart)
 }
 END_TEST
 
+START_TEST(the_authorities_of_an_issuer_stay_until_the_issuer_is_given_without_them)
+{
+    struct login_terms terms;
+    open_with_sources(1);
+    change_company(TERMS(.issuer = T(ISSUER), .issuer_ca = authority_for_days(9)));
+    change_company(TERMS(.audience = T("other")));
+    ck_assert_uint_eq(logins_rows(0, ACCESS_TRUSTED, "company", NULL, &terms), 1);
+    ck_assert_uint_gt(terms.issuer_ca.length, 0);
+    change_company(TERMS(.issuer = T(ISSUER)));
+    ck_assert_uint_eq(logins_rows(0, ACCESS_TRUSTED, "company", NULL, &terms), 1);
+    ck_assert_uint_eq(terms.issuer_ca.length, 0);
+    logins_close();
+}
+END_TEST
+
 START_TEST(a_second_block_sets_the_expiry)
 {
     const struct login_terms *s7 = TERMS(.subject = T("s7"));
@@ -392,6 +407,7 @@ int main(void)
     suite_add(suite, a_source_changes_between_fixed_and_fetched_keys);
     suite_add(suite, a_source_takes_its_rules_along_but_not_its_blocks);
     suite_add(suite, a_large_source_reaches_the_members_and_survives_a_restart);
+    suite_add(suite, the_authorities_of_an_issuer_stay_until_the_issuer_is_given_without_them);
     suite_add(suite, a_second_block_sets_the_expiry);
     suite_add(suite, a_block_survives_an_unblock_that_did_not_know_of_it);
     suite_add(suite, a_request_applies_to_all_sources_that_have_the_name);
