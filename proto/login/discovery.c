@@ -5,8 +5,6 @@
 
 #include "proto/login/strict_json.h"
 
-#define HTTPS "https://"
-
 enum { SHOWN_BYTES_MAX = 80 };
 
 void discovery_url(struct bytes issuer, char out[DISCOVERY_URL_BYTES_MAX + 1])
@@ -24,8 +22,8 @@ bool discovery_allows_url(struct bytes url)
             return false;
         }
     }
-    return url.length >= sizeof HTTPS && url.length <= DISCOVERY_URL_BYTES_MAX &&
-           memcmp(url.data, HTTPS, sizeof HTTPS - 1) == 0;
+    return url.length >= sizeof DISCOVERY_SCHEME && url.length <= DISCOVERY_URL_BYTES_MAX &&
+           memcmp(url.data, DISCOVERY_SCHEME, sizeof DISCOVERY_SCHEME - 1) == 0;
 }
 
 static int read_object(const json_t *object, struct bytes issuer,

@@ -3,6 +3,8 @@
 
 #include "proto/base/bytes.h"
 
+#define DISCOVERY_SCHEME "https://"
+
 enum { DISCOVERY_URL_BYTES_MAX = 2048 };
 
 // Writes the URL of the issuer's document. The issuer has at most half of DISCOVERY_URL_BYTES_MAX.

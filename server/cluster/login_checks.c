@@ -4,10 +4,9 @@
 #include "server/cluster/login_checks.h"
 
 #include "proto/login/authority.h"
+#include "proto/login/discovery.h"
 #include "proto/login/key_set.h"
 #include "proto/model/events/namespace.h"
-
-#define HTTPS "https://"
 
 enum { SHOWN_BYTES_MAX = 100 };
 
@@ -50,17 +49,15 @@ bool login_terms_have_rule_part(const struct login_terms *terms)
 // OpenID Connect Discovery 1.0, section 3. A password in the URL would reach lists and logs.
 static bool is_issuer_url(struct bytes url)
 {
-    const size_t host_at = sizeof HTTPS - 1;
-    if (url.length <= host_at || memcmp(url.data, HTTPS, host_at) != 0 ||
-        url.data[host_at] == '/' || url.data[host_at] == ':') {
+    const size_t host_at = sizeof DISCOVERY_SCHEME - 1;
+    if (!discovery_allows_url(url) || url.data[host_at] == '/' || url.data[host_at] == ':') {
         return false;
     }
     bool is_in_path = false;
     for (size_t i = host_at; i < url.length; i++) {
         const uint8_t letter = url.data[i];
         is_in_path |= letter == '/';
-        if (letter <= ' ' || letter >= 0x7f || strchr("?#\\", letter) ||
-            (letter == '@' && !is_in_path)) {
+        if (strchr("?#\\", letter) || (letter == '@' && !is_in_path)) {
             return false;
         }
     }
