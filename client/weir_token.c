@@ -140,6 +140,7 @@ enum token_ending weir_ends_for_token(struct weir *weir)
           has_newer_token(weir, connection, core_detail(connection->core)))) {
         return TOKEN_UNINVOLVED;
     }
+    weir->lost_detail = WEIR_DETAIL_UNKNOWN_TOKEN;
     if (has_current_token(weir, connection)) {
         weir->lost_err =
             reason_set(&weir->lost_reason, ERR_CLOSED, "the node does not know the new token");

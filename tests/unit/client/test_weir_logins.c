@@ -176,6 +176,45 @@ START_TEST(a_plain_produce_waits_for_the_key_of_its_jwt)
 }
 END_TEST
 
+// The node has got the key between the two produces, and refuses the second to keep the order.
+START_TEST(later_produces_wait_with_the_first)
+{
+    struct weir_options options = {
+        .size = sizeof options, .token = JWT, .reconnect = WEIR_RECONNECT_NEVER};
+    struct scripted_cluster cluster;
+    cluster_init(&cluster, &options);
+    cluster_greet(&cluster, "a:1");
+    (void)cluster_produce(&cluster, "/a");
+    const uint64_t first = cluster_take(&cluster, REQUEST_PRODUCE).id;
+    (void)cluster_produce(&cluster, "/b");
+    const uint64_t second = cluster_take(&cluster, REQUEST_PRODUCE).id;
+    refuse(&cluster, first, WIRE_BUSY, DETAIL_FETCHING_KEYS);
+    cluster_error(&cluster, second, WIRE_BUSY);
+    cluster_expect_nothing(&cluster);
+    ck_assert_uint_eq(weir_pending(cluster.weir), 2);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
+START_TEST(a_connection_that_ends_for_a_renewed_jwt_says_so)
+{
+    struct scripted_cluster cluster;
+    int count = 0;
+    begin_with_maker(&cluster, &count);
+    (void)cluster_produce(&cluster, "/a");
+    deny(&cluster, cluster_take(&cluster, REQUEST_PRODUCE).id, DETAIL_UNKNOWN_TOKEN);
+    cluster_expect_nothing(&cluster);
+    weir_disconnected(cluster.weir, 0, NULL, cluster.now);
+    const struct weir_connection *lost =
+        cluster_expect(&cluster, WEIR_NOTICE_DISCONNECTED)->connection;
+    ck_assert_int_eq(lost->err, WEIR_ERR_CLOSED);
+    ck_assert_int_eq(lost->detail, WEIR_DETAIL_UNKNOWN_TOKEN);
+    cluster_greet(&cluster, "a:1");
+    (void)cluster_take(&cluster, REQUEST_PRODUCE);
+    cluster_deinit(&cluster);
+}
+END_TEST
+
 START_TEST(a_node_that_is_busy_for_another_reason_is_not_waited_for)
 {
     struct weir_options options = {
@@ -185,6 +224,7 @@ START_TEST(a_node_that_is_busy_for_another_reason_is_not_waited_for)
     cluster_greet(&cluster, "a:1");
     ck_assert_int_eq(weir_status(cluster.weir, NULL, NULL), 0);
     cluster_error(&cluster, cluster_take(&cluster, REQUEST_STATUS).id, WIRE_BUSY);
+    cluster_expect_nothing(&cluster);
     ck_assert_int_eq(weir_want(cluster.weir), WEIR_WANT_CLOSE);
     cluster_deinit(&cluster);
 }
@@ -329,6 +369,8 @@ int main(void)
     suite_add(suite, a_subscription_outlives_several_short_jwts);
     suite_add(suite, a_request_that_cannot_move_waits_for_the_key_of_its_jwt);
     suite_add(suite, a_plain_produce_waits_for_the_key_of_its_jwt);
+    suite_add(suite, later_produces_wait_with_the_first);
+    suite_add(suite, a_connection_that_ends_for_a_renewed_jwt_says_so);
     suite_add(suite, a_node_that_is_busy_for_another_reason_is_not_waited_for);
     suite_add(suite, terms_travel_inside_the_rights);
     suite_add(suite, terms_that_a_node_would_misread_are_refused);
