@@ -278,6 +278,9 @@ export class Nodes {
     this.onRetry = options.onRetry;
     this.credentials = new Credentials(options.token, this.timeout);
     this.tls = options.tls === undefined ? undefined : new Tls(options.tls);
+    if (this.tls && this.urls.some((url) => !url.startsWith("https:"))) {
+      throw new TypeError("the option tls needs URLs that begin with https://");
+    }
   }
 
   get url() {

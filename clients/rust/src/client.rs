@@ -183,6 +183,9 @@ impl ClientBuilder {
         if self.max_connections == 0 {
             return Err(Error::invalid("max_connections must be at least 1"));
         }
+        if self.certificate.is_some() && !self.urls.iter().all(|url| url.starts_with("https:")) {
+            return Err(Error::invalid("client_certificate needs https URLs"));
+        }
         let (tls, places) = (self.tls()?, self.max_connections);
         let nodes =
             self.urls.into_iter().map(|url| Node::new(url, tls.clone(), places).map(Arc::new));

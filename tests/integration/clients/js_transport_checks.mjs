@@ -45,17 +45,19 @@ const asNode = (handle) => (request, response) => {
     (request.url === "/livez" ? response.end() : handle(request, response)));
 };
 
-const imitate = (handle) => listen(http.createServer(asNode(handle)));
+const imitate = (handle, tls) => tls
+  ? listen(https.createServer(tls, asNode(handle)), "https")
+  : listen(http.createServer(asNode(handle)));
 
 /** A node that is cut off, and has only heartbeats for its readers. */
-const imitateCutOff = () => imitate((request, response) => {
+const imitateCutOff = (tls) => imitate((request, response) => {
   if (request.url.startsWith("/readyz")) {
     response.writeHead(503).end();
     return;
   }
   const beating = setInterval(() => response.write('{"mark":"heartbeat","reach":1}\n'), 10);
   response.on("close", () => clearInterval(beating));
-});
+}, tls);
 
 /** Sets the dispatcher until the check ends. */
 function useDispatcher(dispatcher) {
@@ -261,7 +263,7 @@ const checks = {
     }));
     const address = await listen(server, "https");
     assert.equal((await new Weir(address, { tls }).produce("/a", "x")).id, "1");
-    const searching = new Weir([await imitateCutOff(), address], { tls });
+    const searching = new Weir([await imitateCutOff(tls), address], { tls });
     assert.deepEqual(await texts(searching.consume("/a", { follow: true, limit: 1 })), ["x"]);
     assert.deepEqual(names, ["node", "node", "node"]);
     await assert.rejects(new Weir(address).produce("/a", "x"), { message: /tls\.ca/ });
@@ -272,6 +274,10 @@ const checks = {
     const cert = file("node.pem"), key = file("node.key"), address = url.replace("http", "https");
     for (const tls of [{ cert }, { key }, { certificate: cert }, null]) {
       assert.throws(() => new Weir(address, { tls }), TypeError);
+    }
+    for (const urls of [url, [address, url]]) {
+      const refusal = { name: "TypeError", message: /https:/ };
+      assert.throws(() => new Weir(urls, { tls: { cert, key } }), refusal);
     }
     for (const tls of [{ cert: "node.pem", key }, { cert, key: file("authority.key") }]) {
       const weir = new Weir(address, { tls }), refusal = { name: "TypeError", message: /contents/ };
@@ -359,7 +365,7 @@ const checksWithUndici = {
 
   async the_option_tls_does_not_go_around_a_proxy() {
     useDispatcher(new undici.ProxyAgent(url));
-    const weir = new Weir(url, { tls: { ca: file("authority.pem") } });
+    const weir = new Weir(url.replace("http", "https"), { tls: { ca: file("authority.pem") } });
     await assert.rejects(weir.produce("/a", "x"), { name: "TypeError", message: /dispatcher/ });
   },
 

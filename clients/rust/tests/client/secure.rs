@@ -114,7 +114,9 @@ fn a_client_certificate_needs_its_own_key() -> Outcome {
         Client::builder(["https://localhost"]).client_certificate(chain, key).build()
     };
     build(&own, &own)?;
+    let mixed = Client::builder(["https://localhost", "http://localhost"]);
     for (result, reason) in [
+        (mixed.client_certificate(&own[..], &own[..]).build(), "https URLs"),
         (build(b"s7.pem", &own), "PEM text"),
         (build(&own, b"s7.key"), "PEM text"),
         (build(&own, &other), "not the certificate's key"),

@@ -149,6 +149,9 @@ public final class WeirClientBuilder {
       throw new IllegalArgumentException(
           "sslContext excludes clientCertificate: give the certificate to that context");
     }
+    if (keyManagers != null && !nodes.stream().allMatch(url -> url.startsWith("https:"))) {
+      throw new IllegalArgumentException("clientCertificate needs https URLs");
+    }
     if (tls != null || (keyManagers == null && trustManagers == null)) {
       return tls;
     }

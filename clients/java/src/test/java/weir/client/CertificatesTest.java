@@ -29,13 +29,25 @@ class CertificatesTest {
     assertTrue(error.getMessage().contains("no certificate with a key"), error.getMessage());
   }
 
-  @Test
-  void certificateDoesNotReplaceTheContextOfTheApplication(@TempDir Path folder) throws Exception {
+  private static Path makeCertificate(Path folder) throws Exception {
     String line = "keytool -genkeypair -keyalg EC -dname CN=s7 -storepass secret -keystore s7.p12";
     String[] command = line.split(" ");
     command[0] = Path.of(System.getProperty("java.home"), "bin", "keytool").toString();
     new ProcessBuilder(command).directory(folder.toFile()).start().waitFor();
-    builder.clientCertificate(folder.resolve("s7.p12"), PASSWORD).build().close();
+    return folder.resolve("s7.p12");
+  }
+
+  @Test
+  void certificateNeedsHttps(@TempDir Path folder) throws Exception {
+    var mixed = WeirClient.builder("https://localhost", "http://localhost");
+    mixed.clientCertificate(makeCertificate(folder), PASSWORD);
+    var error = assertThrows(IllegalArgumentException.class, mixed::build);
+    assertTrue(error.getMessage().contains("https"), error.getMessage());
+  }
+
+  @Test
+  void certificateDoesNotReplaceTheContextOfTheApplication(@TempDir Path folder) throws Exception {
+    builder.clientCertificate(makeCertificate(folder), PASSWORD).build().close();
     builder.sslContext(SSLContext.getDefault());
     assertThrows(IllegalArgumentException.class, builder::build);
   }
