@@ -215,6 +215,15 @@ def command_of_unit(folder, options, **tokens):
 
 
 @test
+def the_unit_passes_the_certificates_that_a_drop_in_loads(folder):
+    for name in "remote-certificate", "local-certificate":
+        with open(os.path.join(folder, name), "w", encoding="ascii") as file:
+            file.write("PEM")
+    given = f"--cert {folder}/local-certificate --remote-cert {folder}/remote-certificate"
+    expect_equal(command_of_unit(folder, "--remote hub"), f"link run shop {given} --remote hub")
+
+
+@test
 def the_unit_passes_the_tokens_that_exist_as_files(folder):
     options = "--remote hub --send /*"
     remote = f"--remote-token-file {folder}/remote-token"
