@@ -188,6 +188,24 @@ static void check_environment(void *input, struct option_parser *parser)
     }
 }
 
+// Other programs take --key for the private key. An event must not get that file's name as its key.
+static void check_connection(void *input, struct option_parser *parser)
+{
+    const struct connection_options *connection = input;
+    if (connection->certificate_file && !connection->key_file && option_value(parser, "key")) {
+        option_refuse(parser,
+                      "--key is not the certificate's private key: name that file with --cert-key. "
+                      "To use --key too, give --cert-key even if it is the file of --cert");
+    }
+    check_environment(input, parser);
+}
+
+static void refuse_key(void *input, const char *text, struct option_parser *parser)
+{
+    option_refuse(parser, "--key is only an option of produce and transact: name a certificate's "
+                          "private key with --cert-key");
+}
+
 static void add_hosts(void *input, const char *text, struct option_parser *parser)
 {
     connection_options_add_hosts(input, text, parser->label, parser);
@@ -219,7 +237,6 @@ static const struct option_row rows[] = {
      "With TLS: trust these authorities (PEM) instead of the system's (default: $WEIR_CA, unless "
      "WEIR_TLS=0)",
      AS_TEXT(struct connection_options, ca_file), .complete = COMPLETE_FILE},
-    // Some commands have a --key of their own.
     {"cert", 0, "FILE", &connection_group,
      "With TLS: identify with this certificate and its chain (PEM), unless there is a token. It is "
      "read again after a renewal (default: $WEIR_CERT, unless WEIR_TLS=0)",
@@ -228,6 +245,7 @@ static const struct option_row rows[] = {
      "The certificate's private key, if it is not in the same file (default: with $WEIR_CERT, "
      "$WEIR_KEY)",
      AS_TEXT(struct connection_options, key_file), .complete = COMPLETE_FILE},
+    {"key", 0, "FILE", &connection_group, NULL, .set = refuse_key}, // unless a command has its own
     {"token-file", 0, "FILE", &connection_group,
      "Identify with the token or JWT in this file, which is read again when a node refuses it "
      "(default: with $WEIR_TOKEN)",
@@ -244,8 +262,7 @@ static const struct option_row rows[] = {
     {0},
 };
 
-const struct option_set connection_option_set = {rows, check_environment,
-                                                 .is_for_connection = true};
+const struct option_set connection_option_set = {rows, check_connection, .is_for_connection = true};
 
 static bool has_token(const struct connection_options *connection)
 {

@@ -9,6 +9,7 @@ import tempfile
 import threading
 
 from harness import logins
+from harness.cluster import Cluster
 from harness.logins import Authority, Provider, SigningKey, serialization, write_key_set
 from harness.released import Programs
 from harness.weir_test import (
@@ -258,6 +259,25 @@ def clients_outlive_their_jwts(folder):
 
 
 @test
+def an_administrator_with_a_jwt_passes_over_a_retired_node(folder):
+    key, secret = SigningKey(), replace(f"{folder}/secret", "a secret that all members know")
+    os.chmod(secret, 0o600)
+    keys = write_key_set(f"{folder}/keys.json", key)
+    env = {"WEIR_TOKEN": key.sign(logins.claims_of(ISSUER, role="root"))}
+    with Cluster(folder, 2, env={"WEIR_CLUSTER_SECRET_FILE": secret}) as cluster:
+        good, retired = cluster[1], cluster[2]
+        good.weir("access", "trust", "a", "--issuer", ISSUER, "--audience", "weir", "--keys", keys)
+        good.weir("access", "add", "root", "--from", "a", "--claim", "role=root", "--admin")
+        good.weir("access", "on")
+        retired.weir("cluster", "leave", "--yes", env=env)
+        if not retired.process.is_running():
+            retired.start()
+        wait_until(lambda: retired.weir("status", env=env, status=None).status == 1, "the refusal")
+        hosts = f"127.0.0.1:{retired.port},127.0.0.1:{good.port}"
+        run_weir("-H", hosts, "access", "block", "a", "eve", env=env)
+
+
+@test
 def commands_wait_while_the_node_fetches_a_new_key(folder):
     node = Node(folder)
     with Provider(folder) as provider:
@@ -357,6 +377,44 @@ def a_bad_certificate_file_is_named_with_the_remedy(folder):
         result = node.weir("ping", *options, status=1)
         expect_said(result, *words)
         expect("PRIVATE KEY" not in result.stderr, "the key is shown", result)
+
+
+@test
+def the_option_key_is_never_taken_for_the_private_key(folder):
+    node = Node(folder)
+    node.access("add", "sensors", "--from", "fleet", *ORDERS)
+    s7 = node.fleet.issue("s7")
+    both = replace(f"{folder}/both.pem", logins.private_pem(s7.key) + s7.chain)
+    produce = ("produce", "-n", "/orders/7", "-d", "x")
+    for file in s7.file, both:
+        given = ("--ca", node.authority.file, "--cert", file, "--key", s7.key_file)
+        for words in (
+            (*given, "ping"),
+            ("ping", *given),
+            (*given, *produce),
+            (*produce, *given),
+            (*given[:4], *produce, *given[4:]),
+            ("transact", "/dev/null", *given),
+            ("access", "list", *given),
+        ):
+            expect_said(node.weir(*words, status=USAGE), "--cert-key")
+    expect_equal(node.events("-n", "/orders/7", *node.options_of(s7)), [])
+    node.weir(*produce, *given[:4], "--cert-key", both, "--key", "meant")
+
+
+@test
+def a_follower_reads_a_piped_key_only_once(folder):
+    """Its last report would wait for ever at the pipe."""
+    node = Node(folder)
+    node.access("add", "sensors", "--from", "fleet", *ORDERS)
+    s7 = node.fleet.issue("s7")
+    own = node.options_of(s7)
+    os.mkfifo(pipe := f"{folder}/pipe")
+    key = logins.private_pem(s7.key)
+    threading.Thread(target=pathlib.Path(pipe).write_bytes, args=(key,), daemon=True).start()
+    node.weir("produce", "-n", "/orders/7", "-d", "x", *own)
+    words = ("project", "-n", "/orders/**", "--to", f"sqlite:{folder}/shop.db", "--once")
+    node.weir(*words, *own[:-1], pipe)
 
 
 @test
