@@ -48,7 +48,7 @@ struct weir {
     struct buffer token; // as a hello has it; empty: none
     uint64_t credential; // grows when the token, or else the certificate, is replaced
     bool is_renewing;    // the last connection ended for a new credential
-    void (*refresh_certificate)(struct weir *weir); // NULL: the client has none
+    bool (*refresh_certificate)(struct driver *driver); // NULL: the client has none
     struct instant token_spread_at;  // from then on, all nodes should know a replaced token
     weir_token_source *token_source; // NULL: the token never changes
     void *token_context;
@@ -191,6 +191,9 @@ int weir_take_token(struct weir *weir, const char *text, struct reason *reason) 
 
 // Takes the program's current token for a new connection, if it has a source.
 void weir_choose_token(struct weir *weir, struct connection *connection);
+
+// Reads the certificate's files again, if the client has any and they have changed.
+void weir_refresh_certificate(struct weir *weir);
 
 // Call this first for each notice of a core. It makes a denial retryable if there is a newer token.
 void weir_check_denial(struct weir *weir, struct connection *connection, struct notice *notice);

@@ -72,6 +72,12 @@ void weir_choose_token(struct weir *weir, struct connection *connection)
     weir->is_renewing = false;
 }
 
+void weir_refresh_certificate(struct weir *weir)
+{
+    bool is_new = weir->refresh_certificate && weir->refresh_certificate(weir->driver);
+    weir->credential += is_new && weir->token.length == 0; // otherwise the token decides
+}
+
 static bool has_current_token(const struct weir *weir, const struct connection *connection)
 {
     return connection->credential == weir->credential;
@@ -84,9 +90,7 @@ static bool has_newer_token(struct weir *weir, const struct connection *connecti
     if (has_current_token(weir, connection) &&
         (has_expired || instant_reached(connection->renewable_at, weir->now))) {
         refresh_token(weir);
-        if (weir->refresh_certificate) {
-            weir->refresh_certificate(weir);
-        }
+        weir_refresh_certificate(weir);
     }
     return !has_current_token(weir, connection);
 }

@@ -76,9 +76,7 @@ static void on_dialled(struct weir *weir, int outcome, int fd, const struct reas
         lose(weir, outcome, reason->text);
         return;
     }
-    if (weir->refresh_certificate) {
-        weir->refresh_certificate(weir);
-    }
+    weir_refresh_certificate(weir);
     if (driver_take(weir->driver, fd, weir_address(weir)) != 0) {
         lose(weir, ERR_MEMORY, err_text(ERR_MEMORY));
         return;
@@ -361,12 +359,6 @@ static int wait_ready(struct weir *weir, int64_t timeout_ms, struct weir_reason 
     return 0;
 }
 
-static void refresh_certificate(struct weir *weir)
-{
-    bool is_new = certificate_refresh(weir->driver->certificate, weir->driver->trust);
-    weir->credential += is_new && weir->token.length == 0; // otherwise the token decides
-}
-
 static int use_tls(struct weir *weir, const struct weir_options *options, struct reason *reason)
 {
     struct driver *driver = weir->driver;
@@ -379,7 +371,7 @@ static int use_tls(struct weir *weir, const struct weir_options *options, struct
     if (err != 0 || !file) {
         return err;
     }
-    weir->refresh_certificate = refresh_certificate;
+    weir->refresh_certificate = driver_refresh_certificate;
     return certificate_new(file, options->tls_key_file, driver->trust, &driver->certificate,
                            reason);
 }

@@ -117,6 +117,11 @@ static bool is_loopback(const struct sockaddr_storage *address)
            ntohl(((const struct sockaddr_in *)address)->sin_addr.s_addr) >> 24 == IN_LOOPBACKNET;
 }
 
+bool driver_refresh_certificate(struct driver *driver)
+{
+    return certificate_refresh(driver->certificate, driver->trust);
+}
+
 bool driver_is_private(const struct driver *driver)
 {
     struct sockaddr_storage ours = {0};

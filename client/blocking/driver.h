@@ -49,6 +49,9 @@ void driver_hang_up(struct driver *driver);
 // Whether nobody on the way can read what is said: there is TLS, or the node is on this machine.
 bool driver_is_private(const struct driver *driver);
 
+// As certificate_refresh, for a driver with a certificate.
+bool driver_refresh_certificate(struct driver *driver);
+
 // As send and recv.
 ssize_t driver_send(struct driver *driver, const void *data, size_t length);
 ssize_t driver_receive(struct driver *driver, void *space, size_t length);
