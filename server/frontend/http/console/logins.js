@@ -17,9 +17,10 @@ function described(name, ...lines) {
 
 /** @param {LoginSource} source */
 function drawSource({ name, issuer, audience, key_ids: keys = [], fixed_keys: isFixed }) {
+  const ids = keys.map((id) => id || "(no id)").join(", ") || "none";
   return issuer === undefined ? [described(name, "client certificates")]
     : [described(name, `JWTs of ${issuer} for the audience ${audience}`,
-      `${isFixed ? "fixed keys" : "keys"}: ${keys.map((id) => id || "(no id)").join(", ") || "none"}`)];
+      `${isFixed ? "fixed keys" : "keys"}: ${ids}`)];
 }
 
 /** @param {LoginRule} rule */
