@@ -12,6 +12,8 @@
 #include "proto/model/cluster/uuid.h"
 #include "proto/model/reading/position_resume.h"
 
+struct driver;
+
 enum { WEIR_QUIET = 100 }; // positive outcome of steps: nothing to hand out, go on
 
 // One connection. When it is over it stays among the draining ones until all of it is handed out.

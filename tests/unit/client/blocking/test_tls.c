@@ -25,7 +25,7 @@ static struct tls_node named;
 static struct tls *client;
 
 // For node.example, signed by itself.
-static X509 *certificate_new(EVP_PKEY *key)
+static X509 *sign_certificate(EVP_PKEY *key)
 {
     X509 *certificate = X509_new();
     X509_EXTENSION *names =
@@ -44,7 +44,7 @@ static void setup(void)
 {
     struct reason reason = {0};
     EVP_PKEY *key = EVP_EC_gen("P-256");
-    X509 *certificate = certificate_new(key);
+    X509 *certificate = sign_certificate(key);
     snprintf(ca_file, sizeof ca_file, "/tmp/weir-tls-XXXXXX");
     FILE *file = fdopen(mkstemp(ca_file), "w");
     ck_assert_int_eq(PEM_write_X509(file, certificate), 1);
