@@ -15,7 +15,7 @@ enum {
     PREFIX_LENGTH = sizeof SESSIONS_PREFIX - 1,
     ACTOR_DIGITS_MAX = 5,
     HEAD_LENGTH = 3 + 3 * EVENT_ID_KEY_LENGTH + 4 * 8 + 4 * 4 + 2 * HMAC_LENGTH + 2,
-    PARTS_COUNT = 10,
+    PARTS_COUNT = 11,
     FILTER_HEAD_LENGTH = 1 + 4 + EVENT_ID_KEY_LENGTH,
     PART_HEAD_LENGTH = 4,
 };
@@ -236,6 +236,7 @@ int session_record_append(struct buffer *out, const struct session_record *recor
         record->receipts,
         record->deliveries,
         record->witnesses,
+        vector_or_empty(record->discarded),
     };
     size_t length = HEAD_LENGTH;
     for (size_t i = 0; i < PARTS_COUNT; i++) {
@@ -359,10 +360,12 @@ int session_record_decode(const struct event *event, struct event_id id, uint64_
     record.receipts = take_part(&reader);
     record.deliveries = take_part(&reader);
     record.witnesses = take_part(&reader);
+    record.discarded = take_part(&reader);
     if (reader.has_failed || reader.rest.length > 0 ||
         record.client_id.length > CLIENT_ID_BYTES_MAX || !utf8_is_valid(record.client_id) ||
         !is_will(record.will, record.will_events) || !is_vector(record.cursor) ||
-        !is_vector(record.seen) || !are_filters(record.filters, record.filters_count) ||
+        !is_vector(record.seen) || !is_vector(record.discarded) ||
+        !are_filters(record.filters, record.filters_count) ||
         record.receipts.length % RECEIPT_LENGTH != 0 || !are_witnesses(record.witnesses) ||
         (record.state == RECORD_REPEAT && record.receipts.length != RECEIPT_LENGTH) ||
         record.deliveries.length % EVENT_ID_KEY_LENGTH != 0) {

@@ -58,7 +58,8 @@ struct session_record {
     struct event_id connection;
     // The connection that has discarded all earlier state; none: there was no such connection.
     struct event_id clean_start;
-    bool is_clean_start; // for encoding: `clean_start` is `connection`
+    bool is_clean_start;    // for encoding: `clean_start` is `connection`
+    struct bytes discarded; // an encoded vector of the dots that the clean starts have known
     uint32_t expiry_s;
     uint64_t connected_ms;  // when the connection began; 0 is decoded as the record's timestamp
     uint64_t ended_ms;      // unless it is connected

@@ -15,7 +15,6 @@
 
 enum {
     STALE_MS = 30000,
-    RECENT_TICKS = 15, // the ids of members that are apart can differ by 13 s (docs/limits.md)
     OUTPUT_BYTES = 64 * 1024, // no further event is added then
     EVENT_WORK = 8,           // each filter with a wildcard adds 1
 };

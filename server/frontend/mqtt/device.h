@@ -8,6 +8,9 @@
 #include "server/frontend/mqtt/receipts.h"
 #include "server/frontend/output.h"
 
+// The ids of members that are apart can differ by 13 s (docs/limits.md).
+enum { RECENT_TICKS = 15 };
+
 enum device_state {
     DEVICE_AWAITING,    // the events that the linked members have
     DEVICE_LOADING,     // the session's records
@@ -75,7 +78,8 @@ struct records {
     uint64_t nonce;
     struct event_id connection; // none until the first record is stored
     struct event_id clean_start;
-    uint64_t keep_until_ms; // of the other connections' records
+    struct version_vector discarded; // as in session_record
+    uint64_t keep_until_ms;          // of the other connections' records
     struct mqtt_reader reader;
     uint32_t reads_count;
     bool is_read_outdated;

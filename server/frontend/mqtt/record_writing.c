@@ -102,12 +102,15 @@ int record_append(struct device *device, struct buffer *out)
     };
     __attribute__((cleanup(buffer_deinit))) struct buffer filters = {0};
     __attribute__((cleanup(buffer_deinit))) struct buffer receipts = {0};
+    __attribute__((cleanup(buffer_deinit))) struct buffer discarded = {0};
     bool is_persistent = device_is_persistent(device);
     if (filter_set_encode(&device->filters, is_persistent, &filters, &record) ||
+        version_vector_encode(&records->discarded, &discarded) ||
         (is_persistent && receipts_encode(&device->publishing.receipts, &receipts))) {
         return ERR_MEMORY;
     }
     record.receipts = buffer_bytes(&receipts);
+    record.discarded = buffer_bytes(&discarded);
     if (!reader_quota_allows_growth(device)) { // its open deliveries then get new packet ids
         record.deliveries = record.receipts = bytes_of(NULL, 0);
     }

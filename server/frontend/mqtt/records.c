@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "proto/model/cluster/tick.h"
 #include "server/frontend/mqtt/budget.h"
 #include "server/frontend/mqtt/delivery.h"
 #include "server/frontend/mqtt/login.h"
@@ -54,6 +55,7 @@ void records_deinit(struct device *device)
 {
     mqtt_reader_close(&device->records.reader, device->session);
     version_vector_deinit(&device->records.loaded);
+    version_vector_deinit(&device->records.discarded);
     buffer_deinit(&device->records.witnesses);
     free(device->records.repeat);
     drop_held(&device->records);
@@ -179,26 +181,70 @@ bool records_take_item(struct device *device, struct session_item *item)
 
 // --- Merging -----------------------------------------------------------------------------------
 
-static void note_lineage(struct device *device, const struct session_record *record)
+// Takes an encoded vector of dots. ERR_MEMORY.
+static int note_discarded(struct records *records, struct bytes dots)
+{
+    __attribute__((cleanup(version_vector_deinit))) struct version_vector decoded = {0};
+    int err = version_vector_decode(&dots, &decoded);
+    return err ? err : version_vector_merge(&records->discarded, &decoded);
+}
+
+// ERR_MEMORY.
+static int note_lineage(struct device *device, const struct session_record *record)
 {
     struct records *records = &device->records;
     const uint64_t kept_until_ms = record_age_kept_until_ms(device_service(device), record);
     records->keep_until_ms = MAX(records->keep_until_ms, kept_until_ms);
-    if (login_may_take_over(&device->login, &record->login) &&
-        event_id_compare(record->clean_start, records->clean_start) > 0) {
+    if (!login_may_take_over(&device->login, &record->login)) {
+        return 0;
+    }
+    if (event_id_compare(record->clean_start, records->clean_start) > 0) {
         records->clean_start = record->clean_start;
     }
+    return note_discarded(records, record->discarded);
+}
+
+// Beyond a cut, a SUBSCRIBE can follow a clean start although its connection has a lower id. So a
+// filter stays unless the clean start has known it, or is clearly later. ERR_MEMORY.
+static int keep_undiscarded(const struct records *records, struct session_record *record,
+                            struct buffer *room)
+{
+    struct bytes rest = record->filters;
+    record->filters_count = 0;
+    while (rest.length > 0) {
+        const struct record_filter filter = record_filter_next(&rest);
+        if (version_vector_covers(&records->discarded, filter.dot) ||
+            tick_of(filter.dot.counter) + RECENT_TICKS < tick_of(records->clean_start.counter)) {
+            continue;
+        }
+        if (record_filter_append(room, &filter)) {
+            return ERR_MEMORY;
+        }
+        record->filters_count++;
+    }
+    record->filters = buffer_bytes(room);
+    return 0;
 }
 
 // Outcomes as filter_set_merge.
 static int merge_record(struct device *device, const struct session_record *record)
 {
     const struct service *service = device_service(device);
-    if (record->expiry_s == 0 || !login_may_take_over(&device->login, &record->login) ||
-        event_id_compare(record->connection, device->records.clean_start) < 0) {
+    if (record->expiry_s == 0 || !login_may_take_over(&device->login, &record->login)) {
         return 0;
     }
-    return filter_set_merge(&device->filters, record, service_actor(service),
+    __attribute__((cleanup(buffer_deinit))) struct buffer room = {0};
+    struct session_record kept = *record;
+    if (event_id_compare(record->connection, device->records.clean_start) < 0) {
+        if (keep_undiscarded(&device->records, &kept, &room)) {
+            return ERR_MEMORY;
+        }
+        if (kept.filters_count == 0 || !device_is_persistent(device) ||
+            !record_age_allows_resuming(service, record)) {
+            return 0;
+        }
+    }
+    return filter_set_merge(&device->filters, &kept, service_actor(service),
                             service_clock(service));
 }
 
@@ -216,39 +262,55 @@ static int merge_held(struct device *device, bool is_own)
 }
 
 // A session that has ended here may have gone on beyond a cut, so only its known connections count
-// as over. ERR_MEMORY.
-static int pass_over(struct device *device, const struct session_record *record)
+// as over. Those before its own clean start may still have filters that stay. ERR_MEMORY.
+static int pass_over_held(struct device *device)
 {
     struct records *records = &device->records;
-    if (event_id_compare(record->connection, records->clean_start) >= 0) {
-        records->clean_start = event_id_successor(record->connection);
+    const struct event_id clean_start = records->clean_start;
+    for (const struct session_record *record = records_next_held(device, NULL); record;
+         record = records_next_held(device, record)) {
+        if (!login_may_take_over(&device->login, &record->login) ||
+            (!device->is_clean && event_id_compare(record->connection, clean_start) < 0)) {
+            continue;
+        }
+        if (event_id_compare(record->connection, records->clean_start) >= 0) {
+            records->clean_start = event_id_successor(record->connection);
+        }
+        if (note_discarded(records, record->seen) ||
+            (device->is_clean && filter_set_discard(&device->filters, record))) {
+            return ERR_MEMORY;
+        }
     }
-    return device->is_clean ? filter_set_discard(&device->filters, record) : 0;
+    return 0;
+}
+
+// A deletion does not name the dots that it ends, so they are taken from the older records.
+// ERR_MEMORY.
+static int note_held(struct device *device)
+{
+    const uint16_t actor = service_actor(device_service(device));
+    bool is_deleted = false;
+    for (const struct session_record *record = records_next_held(device, NULL); record;
+         record = records_next_held(device, record)) {
+        is_deleted |= record->state == RECORD_DELETED;
+        if (note_lineage(device, record) ||
+            (is_deleted && note_discarded(&device->records, record->seen)) ||
+            (record->id.actor == actor && witnesses_take_over(&device->records, record))) {
+            return ERR_MEMORY;
+        }
+    }
+    return 0;
 }
 
 int records_absorb(struct device *device, bool resumes)
 {
-    const struct session_record *record = NULL;
-    int err = 0;
-    while ((record = records_next_held(device, record)) != NULL) {
-        note_lineage(device, record);
-        if (record->id.actor == service_actor(device_service(device))) {
-            err = witnesses_take_over(&device->records, record);
-        }
-    }
     // A client that gets no session forgets its open exchanges.
     device->publishing.receipts.has_ended_earlier |= !resumes && device_is_persistent(device);
-    if (resumes && (merge_held(device, true) || merge_held(device, false) ||
-                    filter_set_catch_up(&device->filters))) {
-        err = ERR_MEMORY;
-    }
-    while (err == 0 && !resumes && (record = records_next_held(device, record)) != NULL) {
-        if (login_may_take_over(&device->login, &record->login)) {
-            err = pass_over(device, record);
-        }
-    }
+    bool has_failed = note_held(device) || (!resumes && pass_over_held(device)) ||
+                      merge_held(device, true) || merge_held(device, false) ||
+                      filter_set_catch_up(&device->filters);
     drop_held(&device->records);
-    return err;
+    return has_failed ? ERR_MEMORY : 0;
 }
 
 // The record of an open connection does not know all packet ids in use. A late PUBACK could then
@@ -312,7 +374,10 @@ static void follow_earlier(struct device *device, const struct session_record *r
     if (!login_may_take_over(&device->login, &record->login)) {
         return;
     }
-    note_lineage(device, record);
+    if (note_lineage(device, record)) {
+        device_close_for_memory(device);
+        return;
+    }
     if (!is_own_node || !device->has_subscribed) { // two connections of a node would mix their dots
         merge_late(device, record);
     }

@@ -39,6 +39,7 @@ static struct session_record sample_record(const char *filter_start)
         .nonce = UINT64_MAX - 1,
         .connection = {60, 2},
         .clean_start = {50, 1},
+        .discarded = bytes_of_text("\x81\x08\x05"),
         .expiry_s = 10,
         .connected_ms = 500,
         .ended_ms = 1000,
@@ -109,7 +110,8 @@ START_TEST(a_record_has_the_documented_layout_and_keeps_its_fields)
         "00000003 810102 00000003 810807"
         "0000001d 05 00000006 00000000000000070008 00000003 612f23 00000003 810109"
         "0000000b 3031323334353637383901 0000000a 39383736353433323130"
-        "00000019 00000000000000280003 0000000b 6162636465666768696a01";
+        "00000019 00000000000000280003 0000000b 6162636465666768696a01"
+        "00000003 810805";
     assert_bytes_are(event.data, LAYOUT);
     struct bytes rest = decoded.filters;
     struct record_filter filter = record_filter_next(&rest);
@@ -154,7 +156,7 @@ START_TEST(an_unsound_record_is_refused)
     ck_assert_int_eq(round_trip(&record, &decoded), ERR_INVALID);
     const struct session_record sound = sample_record("");
     struct session_record unsound[] = {sound, sound, sound, sound, sound,
-                                       sound, sound, sound, sound};
+                                       sound, sound, sound, sound, sound};
     unsound[0].cursor.length--;
     unsound[1].seen = bytes_of_text("\x80\x80");
     unsound[2].filters_count++;
@@ -165,6 +167,7 @@ START_TEST(an_unsound_record_is_refused)
     unsound[7].witnesses.length--;
     unsound[8].state = RECORD_REPEAT;
     unsound[8].receipts.length = 0;
+    unsound[9].discarded.length--;
     for (size_t i = 0; i < sizeof unsound / sizeof unsound[0]; i++) {
         ck_assert_msg(round_trip(&unsound[i], &decoded) == ERR_INVALID, "%zu", i);
     }

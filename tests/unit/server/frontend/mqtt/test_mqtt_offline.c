@@ -309,6 +309,57 @@ START_TEST(a_client_that_moves_waits_for_a_record_whose_cause_is_late)
 }
 END_TEST
 
+// --- Clean starts beyond a cut -----------------------------------------------------------------
+
+// The session has the filter x before the cut. At node 1 it gets the filter y, `pause_ms` before a
+// clean start at node 0. Returns the topic of the first delivery after the cut, or 0.
+static char subscribe_beyond_clean_start(uint32_t clean_expiry_s, unsigned pause_ms, unsigned node)
+{
+    struct client client = {.id = 'a', .expiry_s = DAY_S};
+    struct iovec piece;
+    open_cluster(2);
+    ck_assert(!connect_to(&client, 1));
+    subscribe(&client, 'x');
+    cluster_pass_ms(&cluster, 100);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_cut(&cluster, 0, 1);
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    subscribe(&client, 'y');
+    drop(&client);
+    cluster_pass_ms(&cluster, pause_ms);
+    ck_assert(!visit(&(struct client){.id = 'a', .expiry_s = clean_expiry_s, .is_clean = true}, 0));
+    ck_assert(visit(&client, 0) == (clean_expiry_s > 0));
+    produce_to(0, "/x", 1, 1);
+    produce_to(0, "/y", 1, 1);
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 60000);
+    ck_assert(connect_to(&client, node));
+    char topic = 0;
+    if (await_output(&client, SETTLE_MS, &piece)) {
+        topic = ((const char *)piece.iov_base)[4];
+    }
+    drop(&client);
+    keeper_cluster_close();
+    return topic;
+}
+
+// The ids cannot tell that this SUBSCRIBE came first.
+START_TEST(a_clean_start_spares_an_unknown_filter_that_may_be_later)
+{
+    for (unsigned i = 0; i < 4; i++) {
+        ck_assert_int_eq(subscribe_beyond_clean_start(i / 2 * DAY_S, 0, i % 2), 'y');
+    }
+}
+END_TEST
+
+START_TEST(a_clean_start_discards_an_unknown_filter_that_is_clearly_older)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        ck_assert_int_eq(subscribe_beyond_clean_start(i * DAY_S, 30000, i), 0);
+    }
+}
+END_TEST
+
 // --- Retired nodes -----------------------------------------------------------------------------
 
 // The members hear nothing of the end of these connections. Returns the node's actor.
@@ -450,6 +501,8 @@ int main(void)
     suite_add(suite, a_slow_member_does_not_hold_up_a_delayed_will);
     suite_add(suite, a_filter_from_after_a_clock_went_back_survives_the_old_session_beyond_a_cut);
     suite_add(suite, a_client_that_moves_waits_for_a_record_whose_cause_is_late);
+    suite_add(suite, a_clean_start_spares_an_unknown_filter_that_may_be_later);
+    suite_add(suite, a_clean_start_discards_an_unknown_filter_that_is_clearly_older);
     suite_add(suite, one_member_publishes_the_wills_of_a_retired_node);
     suite_add(suite, those_wills_wait_for_a_member_to_which_the_clients_may_have_moved);
     suite_add(suite, a_client_whose_first_record_is_being_stored_has_returned);
