@@ -289,17 +289,20 @@ static int pass_over_held(struct device *device)
 static int note_held(struct device *device)
 {
     const uint16_t actor = service_actor(device_service(device));
+    const struct session_record *own = NULL; // this node may also have stored a deletion before it
     bool is_deleted = false;
     for (const struct session_record *record = records_next_held(device, NULL); record;
          record = records_next_held(device, record)) {
         is_deleted |= record->state == RECORD_DELETED;
         if (note_lineage(device, record) ||
-            (is_deleted && note_discarded(&device->records, record->seen)) ||
-            (record->id.actor == actor && witnesses_take_over(&device->records, record))) {
+            (is_deleted && note_discarded(&device->records, record->seen))) {
             return ERR_MEMORY;
         }
+        if (record->id.actor == actor && (!own || record->id.counter > own->id.counter)) {
+            own = record;
+        }
     }
-    return 0;
+    return own ? witnesses_take_over(&device->records, own) : 0;
 }
 
 int records_absorb(struct device *device, bool resumes)
