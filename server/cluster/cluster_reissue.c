@@ -11,9 +11,6 @@
 #include "server/cluster/cluster_state.h"
 #include "server/durable/groups.h"
 #include "server/retention/retention.h"
-#include "storage/mqtt_use.h"
-
-enum { REISSUE_READ_BYTES = 256 * 1024, LOOKS_MAX = 3 };
 
 static void pause(struct cluster *cluster, const char *what, int err)
 {
@@ -45,21 +42,7 @@ static void finish(struct cluster *cluster)
 static void piece_submit(struct cluster *cluster)
 {
     struct reissue *reissue = &cluster->reissue;
-    uint32_t events = 0;
-    for (uint32_t i = 0; i < reissue->runs_count; i++) {
-        events += reissue->runs[i].count;
-    }
-    reissue->is_piece_due = false;
-    reissue->append = (struct append){
-        .kind = reissue->is_system ? APPEND_SYSTEM : APPEND_PRODUCE,
-        .bytes = buffer_bytes(&reissue->events),
-        .runs = reissue->runs,
-        .system_event = buffer_bytes(&reissue->receipt),
-        .runs_count = reissue->runs_count,
-        .events = events,
-        .has_ttl = true, // the commit looks for itself
-        .has_mqtt = !reissue->is_system,
-    };
+    reissue_prepare_append(reissue);
     service_append(cluster->service, &reissue->append, APPEND_OF_REISSUE);
 }
 
@@ -96,37 +79,19 @@ static void read_strand(struct cluster *cluster)
     read_step(cluster);
 }
 
-// Searches the events that the log has got since the last look. Takes over `lower`.
-static void begin_look(struct cluster *cluster, struct version_vector lower)
+static void look_or_read(struct cluster *cluster)
 {
-    struct reissue *reissue = &cluster->reissue;
     uint16_t own = node_actor(cluster->node);
     const struct strand_end *end = cluster_end(cluster, own);
     const struct event_id own_end = {.counter = end ? end->last : 0, .actor = own};
-    reissue->looks_count++;
-    read_init(&reissue->read, READ_CANONICAL);
-    reissue->read.bytes_max = REISSUE_READ_BYTES;
-    reissue->read.lower = lower;
-    if (reissued_before_prepare_read(reissue, cluster->service, own_end)) {
+    int outcome = reissued_before_prepare_read(&cluster->reissue, cluster->service, own_end);
+    if (outcome < 0) {
         cluster_fail(cluster, "out of memory");
-        return;
-    }
-    read_step(cluster);
-}
-
-// The first look reads the whole log, and devices may have set retained values in all that time.
-static void end_look(struct cluster *cluster)
-{
-    struct read *read = &cluster->reissue.read;
-    if (cluster->reissue.looks_count == LOOKS_MAX || !store_has_mqtt(cluster->node->store) ||
-        version_vector_includes(&read->upper, store_port_vector(cluster->service->port))) {
+    } else if (outcome == REISSUED_BEFORE_DONE) {
         read_strand(cluster);
-        return;
+    } else {
+        read_step(cluster);
     }
-    const struct version_vector seen = read->upper;
-    read->upper = (struct version_vector){0};
-    read_deinit(read);
-    begin_look(cluster, seen);
 }
 
 static void look_step(struct cluster *cluster)
@@ -140,7 +105,7 @@ static void look_step(struct cluster *cluster)
     } else if (err) {
         pause(cluster, "unexpected data in the log", err);
     } else if (reissue->read.done) {
-        end_look(cluster);
+        look_or_read(cluster);
     } else {
         read_step(cluster);
     }
@@ -251,7 +216,7 @@ void cluster_reissue(struct cluster *cluster, uint16_t actor, uint64_t above, bo
         cluster_fail(cluster, "out of memory");
         return;
     }
-    begin_look(cluster, (struct version_vector){0});
+    look_or_read(cluster);
 }
 
 void cluster_reissue_retry(struct cluster *cluster)

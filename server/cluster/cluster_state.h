@@ -456,12 +456,15 @@ enum { REISSUED_WAS_BYTES_MAX = 5 + sizeof ATTRIBUTE_WAS + 5 + EVENT_ID_KEY_LENG
 
 // Builds the next append: as many produces of the block as may be one, and at least one.
 int reissue_build_piece(struct reissue *reissue) MUST_CHECK;
-void reissue_pieces_deinit(struct reissue *reissue); // frees the memory that building has used
+void reissue_prepare_append(struct reissue *reissue); // of that piece, which is then no longer due
+void reissue_pieces_deinit(struct reissue *reissue);  // frees the memory that building has used
 
 // --- reissued_before.c -------------------------------------------------------------------------
 
 struct event;
-// Makes the new read find the users' events, retained values and receipts. 0 or ERR_MEMORY.
+enum { REISSUE_READ_BYTES = 256 * 1024, REISSUED_BEFORE_DONE = 1 };
+// Prepares the next read that finds the users' events, retained values and receipts. 0, ERR_MEMORY,
+// or REISSUED_BEFORE_DONE if no further read is needed.
 int reissued_before_prepare_read(struct reissue *reissue, struct service *service,
                                  struct event_id own_end) MUST_CHECK;
 int reissued_before_note(struct reissue *reissue, struct bytes slices,

@@ -19,6 +19,8 @@
 #include "server/cluster/cluster_state.h"
 #include "storage/mqtt_use.h"
 
+enum { LOOKS_MAX = 3 };
+
 #define RECEIPTS_NAMESPACE "/$weir/reissued"
 
 enum { RECEIPT_VERSION = 1, RECEIPT_HEAD_BYTES = 3, RECEIPT_HASH_BYTES = 8 };
@@ -79,6 +81,7 @@ static int remember_event(struct reissue *reissue, struct reissued_event event)
     return 0;
 }
 
+// The first read goes through the whole log, and devices may set retained values in all that time.
 int reissued_before_prepare_read(struct reissue *reissue, struct service *service,
                                  struct event_id own_end)
 {
@@ -89,6 +92,20 @@ int reissued_before_prepare_read(struct reissue *reissue, struct service *servic
     };
     struct reason ignored;
     struct read *read = &reissue->read;
+    struct version_vector seen = {0};
+    if (reissue->looks_count > 0) {
+        if (reissue->looks_count == LOOKS_MAX || !store_has_mqtt(service->node->store) ||
+            version_vector_includes(&read->upper, store_port_vector(service->port))) {
+            return REISSUED_BEFORE_DONE;
+        }
+        seen = read->upper;
+        read->upper = (struct version_vector){0};
+        read_deinit(read);
+    }
+    reissue->looks_count++;
+    read_init(read, READ_CANONICAL);
+    read->bytes_max = REISSUE_READ_BYTES;
+    read->lower = seen;
     read->canonical.slices_only = true;
     read->canonical.skips_index = true;
     int err = filter_new(entries, sizeof entries / sizeof *entries, &read->filter, &ignored);

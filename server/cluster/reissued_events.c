@@ -327,3 +327,22 @@ void reissue_pieces_deinit(struct reissue *reissue)
     position_deinit(&reissue->copied);
     free(reissue->runs);
 }
+
+void reissue_prepare_append(struct reissue *reissue)
+{
+    uint32_t events = 0;
+    for (uint32_t i = 0; i < reissue->runs_count; i++) {
+        events += reissue->runs[i].count;
+    }
+    reissue->is_piece_due = false;
+    reissue->append = (struct append){
+        .kind = reissue->is_system ? APPEND_SYSTEM : APPEND_PRODUCE,
+        .bytes = buffer_bytes(&reissue->events),
+        .runs = reissue->runs,
+        .system_event = buffer_bytes(&reissue->receipt),
+        .runs_count = reissue->runs_count,
+        .events = events,
+        .has_ttl = true, // the commit looks for itself
+        .has_mqtt = !reissue->is_system,
+    };
+}
