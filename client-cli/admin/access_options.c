@@ -94,11 +94,17 @@ static void add_right(const char **rights, size_t *count, const char *text, cons
     }
 }
 
-static void refuse_topic_filters(const struct weir_access_action *action, const char *const *rights,
-                                 size_t count, struct option_parser *parser)
+static void refuse_mistakes(const struct weir_access_action *action, const char *const *rights,
+                            size_t count, struct option_parser *parser)
 {
     for (size_t i = 0; i < count && !action->is_literal; i++) {
         const char *last = strrchr(rights[i], '/');
+        if (action->kind == WEIR_ACCESS_ADD && !action->source && strstr(rights[i], "{name}")) {
+            option_refuse(parser,
+                          "'%s' has {name}, which is for a rule: name its source with --from, or "
+                          "add --literal if this is one name",
+                          rights[i]);
+        }
         if (strstr(rights[i], "/+/") ||
             (last && (strcmp(last, "/#") == 0 || strcmp(last, "/+") == 0))) {
             option_refuse(parser,
@@ -205,9 +211,9 @@ static void check_together(void *input, struct option_parser *parser)
     options->is_derive = parser->action == ACTION_DERIVE;
     options->action.kind = kind_of(parser->action);
     const struct weir_access_action *action = &options->action;
-    refuse_topic_filters(action, options->produce, action->produce_count, parser);
-    refuse_topic_filters(action, options->read, action->read_count, parser);
-    refuse_topic_filters(action, options->consume, action->consume_count, parser);
+    refuse_mistakes(action, options->produce, action->produce_count, parser);
+    refuse_mistakes(action, options->read, action->read_count, parser);
+    refuse_mistakes(action, options->consume, action->consume_count, parser);
     if (action->is_literal && !names_anything(action)) {
         option_refuse(parser, "--literal needs a name in --produce, --read, --consume or --trim");
     }

@@ -20,6 +20,7 @@ struct access_change {
     struct timer timer;   // then it is answered, even if members do not know it
     char dropped[RIGHTS_SUMMARY_SIZE]; // the rights that the token or rule loses
     uint32_t rules_ended;              // together with their source
+    uint32_t blocks_left;              // by a source that ends
 };
 
 // --- access_change.c ---------------------------------------------------------------------------

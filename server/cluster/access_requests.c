@@ -353,6 +353,9 @@ static void say_what_was_done(const struct access_change *change, struct buffer 
         say_more(out, " and its %u rule%s", change->rules_ended,
                  change->rules_ended == 1 ? "" : "s");
     }
+    if (change->blocks_left > 0) {
+        say_more(out, "; its blocks count again if you trust a source with this name");
+    }
     if (change->dropped[0] != '\0') {
         say_more(out, "; it no longer has: ");
         (void)!buffer_append(out, bytes_of_text(change->dropped));

@@ -216,6 +216,12 @@ static int add_source_events(struct access_change *change, struct bytes fetched_
             err = ERR_MEMORY;
         }
     }
+    struct stored block;
+    next = 0;
+    while (request->which == ACCESS_REMOVE &&
+           next_of_kind(&change->cluster->access.fold, ACCESS_BLOCKED, &next, &block)) {
+        change->blocks_left += bytes_equal(block.event.name, request->name);
+    }
     return err;
 }
 

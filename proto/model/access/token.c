@@ -64,7 +64,8 @@ int token_of_text(struct bytes text, uint8_t room[TOKEN_LENGTH], struct bytes *t
     if (text.length < PREFIX_LENGTH || memcmp(text.data, PREFIX, PREFIX_LENGTH) != 0) {
         return reason_set(reason, ERR_INVALID,
                           "the token is not valid: it must begin with weir_, or be a JWT, which "
-                          "has three parts of base64url. Opaque tokens of providers do not work");
+                          "has three parts of base64url. Give it without quotes or \"Bearer\". "
+                          "Opaque tokens of providers do not work");
     }
     char head[TOKEN_TEXT_LENGTH + 2] = ""; // one more character, so that a longer text is refused
     memcpy(head, text.data, text.length < sizeof head ? text.length : sizeof head - 1);

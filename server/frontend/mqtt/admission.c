@@ -143,7 +143,8 @@ static const struct session_record *find_predecessor(struct device *device)
     if (foreign && is_in_use(device, foreign) &&
         (foreign->id.actor == actor || !is_in_use(device, own))) {
         device_close(device, CODE_NOT_AUTHORIZED,
-                     "a token with other rights has a session with this client id: use another "
+                     "another login, or a token with other rights, has a session with this client "
+                     "id: use another "
                      "id, or ask an administrator to delete that session");
     }
     if (own && own->login.name.length == 0 && is_resumable(device, own) &&

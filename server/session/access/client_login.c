@@ -33,6 +33,7 @@ struct login_check {
     const struct trust_list *sources;
     struct jwt jwt;
     struct login_refusal refusal;
+    bool has_unfit_name; // a rule would match, but for its placeholder
 };
 
 int client_login_new(struct bytes credential, bool is_jwt, struct client_login **login_out)
@@ -102,9 +103,10 @@ static bool is_blocked(struct login_check *check)
 }
 
 // Returns the rule's source if the rule is for this login, or NULL.
-static const struct trusted_source *match_rule(const struct login_check *check,
-                                               const struct login_terms *rule)
+static const struct trusted_source *match_rule(struct login_check *check,
+                                               const struct login_rule *named)
 {
+    const struct login_terms *rule = &named->terms;
     const struct client_login *login = check->login;
     uint32_t at = 0;
     while (at < check->sources->count &&
@@ -120,6 +122,11 @@ static const struct trusted_source *match_rule(const struct login_check *check,
         struct bytes value;
         if (!login->is_jwt || !login_claim_split(rule->claims[i], &name, &value) ||
             !jwt_has_claim(&check->jwt, name, value)) {
+            if (check->refusal.detail.text[0] == '\0') {
+                reason_set(&check->refusal.detail, 0, "for example, rule %.*s needs the claim %.*s",
+                           (int)named->name.length, (const char *)named->name.data,
+                           (int)rule->claims[i].length, (const char *)rule->claims[i].data);
+            }
             return NULL;
         }
     }
@@ -133,15 +140,15 @@ static int collect_rights(struct login_check *check, const struct token_table *t
     struct client_login *login = check->login;
     for (size_t i = 0; i < check->trust->rules_count; i++) {
         const struct login_rule *rule = &check->trust->rules[i];
-        const struct trusted_source *source = match_rule(check, &rule->terms);
+        const struct trusted_source *source = match_rule(check, rule);
         const struct access_token *token = source ? token_table_find_id(tokens, &rule->id) : NULL;
         if (!token) {
             continue;
         }
         int outcome = login_rights_add(rights, &token->rights, bytes_of_text(login->proof.subject));
         if (outcome == LOGIN_RIGHTS_UNFIT) {
-            reason_set(&check->refusal.detail, 0,
-                       "its name cannot stand for " LOGIN_PLACEHOLDER " in rule %.*s",
+            check->has_unfit_name = true;
+            reason_set(&check->refusal.detail, 0, "rule %.*s has " LOGIN_PLACEHOLDER,
                        (int)rule->name.length, (const char *)rule->name.data);
             continue;
         }
@@ -183,6 +190,12 @@ static int apply_rules(struct login_check *check, const struct token_table *toke
                           "its rules together name more than %d namespaces for one right: ask an "
                           "administrator to use subtrees",
                           RIGHTS_ENTRIES_MAX);
+    }
+    if (err == 0 && !has_rights && check->has_unfit_name) {
+        return reason_set(
+            &check->refusal.told, LOGIN_REFUSED,
+            "no rule gives it rights, because its name cannot be part of a namespace: "
+            "use a name without /*?[\\ that does not begin with $ or a dot");
     }
     if (err == 0 && !has_rights) {
         return reason_set(&check->refusal.told, LOGIN_REFUSED,

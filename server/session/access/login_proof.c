@@ -18,24 +18,32 @@ enum { SHOWN_BYTES_MAX = 100 };
     (int)((text).length < SHOWN_BYTES_MAX ? (text).length : SHOWN_BYTES_MAX),                      \
         (text).length > 0 ? (const char *)(text).data : ""
 
+static struct bytes without_slash(struct bytes url)
+{
+    return bytes_of(url.data, url.length - (url.length > 0 && url.data[url.length - 1] == '/'));
+}
+
 // Returns a bit for each source with the JWT's issuer and audience.
 static uint64_t find_addressees(const struct trust_list *issuers, const struct jwt *jwt,
                                 struct login_refusal *refusal)
 {
     uint64_t found = 0;
     const struct trusted_source *other = NULL;
+    const char *hint = "";
     for (uint32_t i = 0; i < issuers->count; i++) {
         const struct trusted_source *source = issuers->items[i];
         if (bytes_equal(source->terms.issuer, jwt->issuer)) {
             found |= (uint64_t)jwt_has_audience(jwt, source->terms.audience) << i;
             other = source;
+        } else if (bytes_equal(without_slash(source->terms.issuer), without_slash(jwt->issuer))) {
+            hint = ", which differs from a trusted one by its last slash";
         }
     }
     if (!other) {
         reason_set(&refusal->told, 0,
                    "this cluster does not trust its issuer (iss): ask an administrator, who can "
                    "add it with weir access trust");
-        reason_set(&refusal->detail, 0, "its issuer is \"%.*s\"", SHOWN(jwt->issuer));
+        reason_set(&refusal->detail, 0, "its issuer is \"%.*s\"%s", SHOWN(jwt->issuer), hint);
     } else if (found == 0) {
         reason_set(&refusal->told, 0,
                    "its audience (aud) is not this cluster's: ask its provider for an access token "

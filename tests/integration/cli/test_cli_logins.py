@@ -113,6 +113,8 @@ def sources_rules_and_blocks_are_listed_changed_and_removed(folder):
     rule = ("--from", "company", "--claim", "groups=a b", "--claim", "x=y", "--read", "/a")
     expect("weir_" not in node.access("add", "staff", *rule).stdout, "a rule has a token")
     devices = ("--produce", "/r/{name}/**", "--connections", "3", "--expires", "2099-01-01")
+    said = node.access("add", "sensors", *devices, status=2).stderr
+    expect("--from" in said, "a token gets the placeholder of a rule", said)
     done = node.access("add", "sensors", "--from", "fleet", *devices, "--output", "json")
     expect_equal(list(json.loads(done.stdout)), ["text"])
     node.access("block", "fleet", "s7")

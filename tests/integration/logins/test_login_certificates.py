@@ -98,7 +98,7 @@ def a_device_reaches_only_the_namespaces_of_its_name(folder):
         expect_forbidden(node, namespace, certificate=s7)
     expect_forbidden(node, "/readings/s7/temp", certificate=other.issue("s7"))
     for name in "a/b", "**", "s*", "$weir", ".links", None:
-        expect_refused(node, "no rule", None, authority.issue(name), case=name)
+        expect_refused(node, "its name cannot", None, authority.issue(name), case=name)
 
 
 @test

@@ -191,7 +191,8 @@ def a_block_lasts_until_it_is_lifted(folder):
         for _ in range(2):
             access(node, "block", "company", "alice")
         expect_accepted(node, provider.token("Alice"))
-        access(node, "remove", "company")
+        said = access(node, "remove", "company").stdout
+        expect("its blocks count again" in said, "the removal hides the blocks", said)
         access(node, "trust", "company", *provider.trust_options)
         expect_refused(node, "no rule", provider.token("bob"), case="the old source's rule")
         access(node, "add", "staff", "--from", "company", "--anyone", *ALL)

@@ -67,6 +67,7 @@ def a_rule_applies_only_if_all_its_claims_match(folder):
                 expect_accepted(node, provider.token(**claims), None, f"/{number}", str(claims))
             for claims in others:
                 expect_refused(node, NO_RULE, provider.token(**claims), case=str(claims))
+        node.process.stderr.wait_line("rule rule0 needs the claim")
         both = provider.token(team="blue", scope="write")
         expect_accepted(node, both, namespace="/0")
         expect_accepted(node, both, namespace="/1")

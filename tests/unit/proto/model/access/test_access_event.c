@@ -102,7 +102,7 @@ START_TEST(what_makes_no_sense_is_refused)
     ck_assert_int_eq(decode_changed(&event, 0, 0), ERR_INVALID);
     ck_assert_int_eq(decode_changed(&event, 0, 2), ERR_VERSION);
     ck_assert_int_eq(decode_changed(&event, 1, 0), ERR_INVALID);
-    ck_assert_int_eq(decode_changed(&event, 1, 4), ERR_INVALID);
+    ck_assert_int_eq(decode_changed(&event, 1, ACCESS_KEYS + 1), ERR_INVALID);
     ck_assert_int_eq(decode_changed(&event, 75, '/'), ERR_INVALID); // in the name
     event.rights = bytes_of(NULL, 0);
     ck_assert_int_eq(decode_changed(&event, 0, 1), ERR_INVALID);
