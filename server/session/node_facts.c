@@ -80,6 +80,11 @@ bool service_knows_tokens(const struct service *service)
     return !access_is_closed(service->access);
 }
 
+unsigned service_access_version(const struct service *service)
+{
+    return service->access_version;
+}
+
 const struct access_token *service_find_token(const struct service *service, const uint8_t *hash)
 {
     return service->access ? token_table_find(access_tokens(service->access), hash) : NULL;

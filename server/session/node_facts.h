@@ -33,6 +33,9 @@ uint64_t service_frontier(const struct service *service);
 // Whether the node knows which tokens are valid.
 bool service_knows_tokens(const struct service *service);
 
+// Changes whenever the rights of a session may have changed.
+unsigned service_access_version(const struct service *service);
+
 // Returns the valid token with this hash, or NULL. It lives until the service adopts another
 // access.
 const struct access_token *service_find_token(const struct service *service, const uint8_t *hash);

@@ -207,11 +207,10 @@ void admission_register(struct device *device)
     bool needs_record =
         device->will_events > 0 || (device->is_clean && earlier && is_resumable(device, earlier));
     if ((earlier && succeed_connection(device, earlier)) ||
-        records_absorb(device, device->has_session)) {
+        records_absorb(device, device->has_session) || subscribing_check_rights(device)) {
         device_close_for_memory(device);
         return;
     }
-    subscribing_check_rights(device);
     if (subscribing_exceeds_budget(device)) {
         device_close(device, CODE_BUSY,
                      "this node has no memory for the session's filters: use another node, or "

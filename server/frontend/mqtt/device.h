@@ -136,7 +136,8 @@ struct device {
     struct bytes client_id;
     struct bytes address;
     struct session_login login;
-    uint64_t claims_count; // at its admission (claims.h)
+    uint64_t claims_count;   // at its admission (claims.h)
+    unsigned access_version; // for which its filters were last compared with its rights
     uint32_t expiry_s;
     uint64_t connected_ms;
     uint64_t ended_ms; // 0: it is connected

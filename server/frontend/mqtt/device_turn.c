@@ -12,6 +12,7 @@
 #include "server/frontend/mqtt/records.h"
 #include "server/frontend/mqtt/repeats.h"
 #include "server/frontend/mqtt/retained.h"
+#include "server/frontend/mqtt/subscribing.h"
 #include "server/session/access/absent_login.h"
 #include "server/session/node_facts.h"
 #include "server/session/readiness.h"
@@ -239,6 +240,7 @@ void device_turn(struct device *device)
     do {
         take_items(device);
         advance_opening(device);
+        subscribing_watch_rights(device);
         records_judge(device);
     } while (device->state == DEVICE_CONNECTED && delivery_advance(device, &work) && work > 0);
     if (work <= 0) {

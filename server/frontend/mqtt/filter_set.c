@@ -59,11 +59,12 @@ struct mqtt_filter *filter_set_next_match(const struct filter_set *set,
     for (struct list_node *link = filter ? filter->link.next : set->wildcards.next;
          link != &set->wildcards; link = link->next) {
         struct mqtt_filter *next = container_of(link, struct mqtt_filter, link);
-        if (topic_filter_matches(mqtt_filter_text(next), topic)) {
+        if (!next->is_suspended && topic_filter_matches(mqtt_filter_text(next), topic)) {
             return next;
         }
     }
-    return list_is_empty(&set->exact) ? NULL : filter_set_find(set, topic);
+    struct mqtt_filter *exact = list_is_empty(&set->exact) ? NULL : filter_set_find(set, topic);
+    return exact && !exact->is_suspended ? exact : NULL;
 }
 
 static size_t filter_bytes(size_t length)
@@ -87,9 +88,21 @@ static int copy_acknowledged(const struct filter_set *set, struct version_vector
     return err;
 }
 
+// Adds the filter's position to `out`, which may be its start.
+static int add_position(const struct filter_set *set, const struct mqtt_filter *filter,
+                        struct version_vector *out)
+{
+    OWNED_VECTOR done = {0};
+    if ((!filter->is_suspended && copy_acknowledged(set, &done)) ||
+        version_vector_merge(&done, &filter->start)) {
+        return ERR_MEMORY;
+    }
+    return version_vector_merge(out, &done);
+}
+
 int filter_set_reach(struct filter_set *set, const struct version_vector *position)
 {
-    if (set->table.count == 0) {
+    if (set->table.count == set->suspended_count) {
         return version_vector_copy(&set->cursor, position) ? ERR_MEMORY : FILTER_SET_REWOUND;
     }
     if (version_vector_includes(position, &set->cursor)) {
@@ -99,7 +112,7 @@ int filter_set_reach(struct filter_set *set, const struct version_vector *positi
     int err = copy_acknowledged(set, &done);
     for (struct mqtt_filter *filter = filter_set_next(set, NULL); filter && err == 0;
          filter = filter_set_next(set, filter)) {
-        err = version_vector_merge(&filter->start, &done);
+        err = filter->is_suspended ? 0 : version_vector_merge(&filter->start, &done);
     }
     if (err) {
         return err;
@@ -111,14 +124,36 @@ int filter_set_reach(struct filter_set *set, const struct version_vector *positi
 int filter_set_catch_up(struct filter_set *set)
 {
     const struct mqtt_filter *filter = filter_set_next(set, NULL);
+    while (filter && filter->is_suspended) {
+        filter = filter_set_next(set, filter);
+    }
     OWNED_VECTOR lowest = {0};
     if (filter && version_vector_copy(&lowest, &filter->start)) {
         return ERR_MEMORY;
     }
     for (; filter; filter = filter_set_next(set, filter)) {
-        version_vector_cut(&lowest, &filter->start);
+        if (!filter->is_suspended) {
+            version_vector_cut(&lowest, &filter->start);
+        }
     }
     return version_vector_merge(&set->cursor, &lowest);
+}
+
+int filter_set_suspend(struct filter_set *set, struct mqtt_filter *filter)
+{
+    if (add_position(set, filter, &filter->start)) {
+        return ERR_MEMORY;
+    }
+    set->suspended_count += !filter->is_suspended;
+    filter->is_suspended = true;
+    return 0;
+}
+
+void filter_set_resume(struct filter_set *set, struct mqtt_filter *filter)
+{
+    assert(filter->is_suspended && version_vector_includes(&filter->start, &set->cursor));
+    set->suspended_count--;
+    filter->is_suspended = false;
 }
 
 // --- Changes -----------------------------------------------------------------------------------
@@ -159,6 +194,7 @@ void filter_set_change(struct filter_set *set, struct mqtt_filter *filter, uint8
 void filter_set_remove(struct filter_set *set, struct mqtt_filter *filter)
 {
     set->no_local_count -= (filter->options & FILTER_NO_LOCAL) != 0;
+    set->suspended_count -= filter->is_suspended;
     set->wildcards_count -= topic_filter_has_wildcard(mqtt_filter_text(filter));
     set->bytes -= filter_bytes(filter->length);
     *set->total_bytes -= filter_bytes(filter->length);
@@ -206,8 +242,8 @@ static void merge_deinit(struct merge *merge)
 static int merge_both(struct merge *merge, struct mqtt_filter *own, uint8_t options,
                       const struct version_vector *position)
 {
-    OWNED_VECTOR done = {0};
-    if (copy_acknowledged(merge->set, &done) || version_vector_merge(&own->start, &done)) {
+    if (options & FILTER_SUSPENDED ? filter_set_suspend(merge->set, own)
+                                   : add_position(merge->set, own, &own->start)) {
         return ERR_MEMORY;
     }
     version_vector_cut(&own->start, position);
@@ -224,7 +260,7 @@ static int merge_progress(struct merge *merge, struct mqtt_filter *own, uint8_t 
 {
     if (options & ~own->options & FILTER_WANTS_RETAINED) {
         OWNED_VECTOR done = {0};
-        if (copy_acknowledged(merge->set, &done) || version_vector_merge(&done, &own->start)) {
+        if (add_position(merge->set, own, &done)) {
             return ERR_MEMORY;
         }
         if (!version_vector_includes(&done, position) || version_vector_equal(&done, position)) {
@@ -242,9 +278,10 @@ static int merge_filter(struct merge *merge, const struct record_filter *theirs)
     if (own) {
         own->is_in_record = true;
     }
+    const bool is_suspended = theirs->options & FILTER_SUSPENDED;
     OWNED_VECTOR position = {0};
     if (decode_vector(theirs->start, &position) ||
-        version_vector_merge(&position, &merge->cursor)) {
+        (!is_suspended && version_vector_merge(&position, &merge->cursor))) {
         return ERR_MEMORY;
     }
     if (own && event_id_compare(own->dot, theirs->dot) == 0) {
@@ -253,7 +290,7 @@ static int merge_filter(struct merge *merge, const struct record_filter *theirs)
     if (version_vector_covers(&set->seen, theirs->dot)) {
         return 0;
     }
-    if (filter_set_reach(set, &merge->cursor) < 0) {
+    if (!is_suspended && filter_set_reach(set, &merge->cursor) < 0) {
         return ERR_MEMORY;
     }
     if (own && !version_vector_covers(&merge->seen, own->dot)) {
@@ -262,12 +299,14 @@ static int merge_filter(struct merge *merge, const struct record_filter *theirs)
     if (own) {
         filter_set_remove(set, own);
     }
-    own = filter_set_add(set, theirs->text, &position);
-    if (!own) {
+    own = filter_set_add(set, theirs->text, is_suspended ? &set->cursor : &position);
+    if (!own || (is_suspended &&
+                 (filter_set_suspend(set, own) || version_vector_copy(&own->start, &position)))) {
         return ERR_MEMORY;
     }
     own->is_in_record = true;
-    filter_set_change(set, own, theirs->options, theirs->subscription_id, theirs->dot);
+    filter_set_change(set, own, theirs->options & (uint8_t)~FILTER_SUSPENDED,
+                      theirs->subscription_id, theirs->dot);
     return 0;
 }
 
@@ -322,7 +361,7 @@ int filter_set_discard(struct filter_set *set, const struct session_record *reco
 static int encode_filter(struct mqtt_filter *filter, const struct version_vector *done,
                          struct buffer *start, struct buffer *out)
 {
-    if (version_vector_includes(done, &filter->start)) {
+    if (!filter->is_suspended && version_vector_includes(done, &filter->start)) {
         version_vector_deinit(&filter->start);
     }
     buffer_clear(start);
@@ -332,7 +371,8 @@ static int encode_filter(struct mqtt_filter *filter, const struct version_vector
     bool is_owed = filter->is_reading_retained || filter->may_lack_retained;
     const struct record_filter stored = {
         .text = mqtt_filter_text(filter),
-        .options = filter->options | (is_owed ? FILTER_WANTS_RETAINED : 0),
+        .options = filter->options | (is_owed ? FILTER_WANTS_RETAINED : 0) |
+                   (filter->is_suspended ? FILTER_SUSPENDED : 0),
         .subscription_id = filter->subscription_id,
         .dot = filter->dot,
         .start = buffer_bytes(start),

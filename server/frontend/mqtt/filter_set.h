@@ -1,5 +1,6 @@
 // The subscriptions of an MQTT session, and how far each of them has got. A filter still needs the
-// events that are neither in the set's cursor nor in its own start.
+// events that are neither in the set's cursor nor in its own start. The cursor does not count for a
+// suspended filter, which matches nothing, and needs all events after its start.
 #pragma once
 
 #include "proto/base/hash_table.h"
@@ -19,6 +20,7 @@ enum filter_option {
     FILTER_NO_LOCAL = 1 << 1,
     FILTER_KEEPS_RETAIN_FLAG = 1 << 2,
     FILTER_WANTS_RETAINED = 1 << 3, // the next read of retained values is for it
+    FILTER_SUSPENDED = 1 << 4,      // only in records
 };
 
 struct mqtt_filter {
@@ -34,7 +36,8 @@ struct mqtt_filter {
     bool is_renewed; // by a SUBSCRIBE of this connection that asks for retained values
     bool is_reading_retained;
     bool may_lack_retained; // values are unacknowledged, or must be checked
-    bool is_in_record;      // during a merge
+    bool is_suspended;
+    bool is_in_record; // during a merge
     uint16_t length;
     uint8_t text[];
 };
@@ -45,6 +48,7 @@ struct filter_set {
     struct list_node wildcards;
     uint32_t wildcards_count;
     uint32_t no_local_count;
+    uint32_t suspended_count;
     size_t bytes;
     size_t *total_bytes; // of all sets of the loop
     uint64_t seed;
@@ -71,7 +75,7 @@ struct mqtt_filter *filter_set_find(const struct filter_set *set, struct bytes t
 // Returns the filter after this one, the first for NULL, and NULL after the last.
 struct mqtt_filter *filter_set_next(const struct filter_set *set, const struct mqtt_filter *filter);
 
-// The same among the filters that match the topic.
+// The same among the filters that match the topic, and are not suspended.
 struct mqtt_filter *filter_set_next_match(const struct filter_set *set,
                                           const struct mqtt_filter *filter, struct bytes topic);
 
@@ -84,6 +88,12 @@ int filter_set_reach(struct filter_set *set, const struct version_vector *positi
 
 // Raises the cursor past the events that no filter needs. ERR_MEMORY.
 int filter_set_catch_up(struct filter_set *set) MUST_CHECK;
+
+// Keeps the filter at its position while the cursor goes on. ERR_MEMORY.
+int filter_set_suspend(struct filter_set *set, struct mqtt_filter *filter) MUST_CHECK;
+
+// Lets a suspended filter go on. Its start must have been reached.
+void filter_set_resume(struct filter_set *set, struct mqtt_filter *filter);
 
 // Adds a filter without options, at a position that was reached. Returns NULL without memory.
 struct mqtt_filter *filter_set_add(struct filter_set *set, struct bytes text,

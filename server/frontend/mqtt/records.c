@@ -335,11 +335,10 @@ static void merge_late(struct device *device, const struct session_record *recor
     int outcome = version_vector_copy(&before, &device->filters.cursor);
     outcome = outcome ? outcome : merge_record(device, record);
     device->delivery.has_late_starts = true;
-    if (outcome < 0) {
+    if (outcome < 0 || (outcome == FILTER_SET_MERGED && subscribing_check_rights(device))) {
         device->has_broken_filters = true;
         device_close_for_memory(device);
     } else if (outcome == FILTER_SET_MERGED) {
-        subscribing_check_rights(device);
         delivery_rewind(device, &before);
         record_note_progress(device);
     }

@@ -214,6 +214,9 @@ static void mark_reading(struct device *device)
 {
     for (struct mqtt_filter *filter = filter_set_next(&device->filters, NULL); filter;
          filter = filter_set_next(&device->filters, filter)) {
+        if (filter->is_suspended) {
+            continue;
+        }
         filter->is_reading_retained = filter->options & FILTER_WANTS_RETAINED;
         filter->may_lack_retained |= filter->is_reading_retained;
         filter->options &= (uint8_t)~FILTER_WANTS_RETAINED;

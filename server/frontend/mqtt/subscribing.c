@@ -37,24 +37,82 @@ bool subscribing_exceeds_budget(const struct device *device)
                service_reader_bytes_max(device_service(device));
 }
 
-void subscribing_check_rights(struct device *device)
+static void log_refusal(struct device *device, const char *why)
 {
-    const struct rights *rights = session_rights(device->session);
-    struct mqtt_filter *next = filter_set_next(&device->filters, NULL);
+    uint64_t suppressed = 0;
+    if (token_log_take_line(device_service(device), &device->broker->filters_log,
+                            TOKEN_LOG_LINES_PER_MINUTE, &suppressed) == 0) {
+        return;
+    }
+    struct reason text;
+    reason_set(&text, 0, "%s (%" PRIu64 " earlier refusals were not logged)", why, suppressed);
+    device_log(device, suppressed > 0 ? text.text : why);
+}
+
+static bool lacks_right(const struct device *device, const struct mqtt_filter *filter,
+                        struct mqtt_refusal *refusal)
+{
+    return topic_filter_check(mqtt_filter_text(filter), session_rights(device->session), refusal) !=
+           0;
+}
+
+int subscribing_check_rights(struct device *device)
+{
+    struct filter_set *set = &device->filters;
     struct mqtt_refusal refusal;
-    uint32_t count = 0;
-    while (next) {
-        struct mqtt_filter *filter = next;
-        next = filter_set_next(&device->filters, filter);
-        if (topic_filter_check(mqtt_filter_text(filter), rights, &refusal)) {
-            filter_set_remove(&device->filters, filter);
-            count++;
+    __attribute__((cleanup(version_vector_deinit))) struct version_vector lowest = {0};
+    bool resumes = false; // `lowest` is for all these filters, because each rewind visits the set
+    for (struct mqtt_filter *filter = filter_set_next(set, NULL); filter;
+         filter = filter_set_next(set, filter)) {
+        int err = 0;
+        if (lacks_right(device, filter, &refusal)) {
+            err = filter_set_suspend(set, filter);
+        } else if (filter->is_suspended) {
+            err = resumes ? 0 : version_vector_copy(&lowest, &filter->start);
+            version_vector_cut(&lowest, &filter->start);
+            resumes = true;
+        }
+        if (err) {
+            return err;
         }
     }
-    if (count > 0) {
+    if (resumes && filter_set_reach(set, &lowest) < 0) {
+        return ERR_MEMORY;
+    }
+    for (struct mqtt_filter *filter = filter_set_next(set, NULL); filter && resumes;
+         filter = filter_set_next(set, filter)) {
+        if (filter->is_suspended && !lacks_right(device, filter, &refusal)) {
+            filter_set_resume(set, filter);
+        }
+    }
+    if (set->suspended_count > 0) {
         struct reason text;
-        reason_set(&text, 0, "the session loses %u of its filters: %s", count, refusal.why.text);
-        device_log(device, text.text);
+        reason_set(&text, 0, "%u of the session's filters are suspended: %s", set->suspended_count,
+                   refusal.why.text);
+        log_refusal(device, text.text);
+    }
+    return 0;
+}
+
+// A tail that opens after a right has gone leaves its filter out, so the cursor would pass events.
+void subscribing_watch_rights(struct device *device)
+{
+    const unsigned version = service_access_version(device_service(device));
+    if (device->state != DEVICE_CONNECTED || device->access_version == version) {
+        return;
+    }
+    device->access_version = version;
+    struct mqtt_refusal refusal;
+    for (const struct mqtt_filter *filter = filter_set_next(&device->filters, NULL); filter;
+         filter = filter_set_next(&device->filters, filter)) {
+        const bool is_refused = lacks_right(device, filter, &refusal);
+        if (is_refused && !filter->is_suspended) {
+            device_close(device, refusal.code, refusal.why.text);
+        } else if (!is_refused && filter->is_suspended) {
+            device_close(
+                device, CODE_ADMINISTRATIVE_ACTION,
+                "this client may read a suspended filter again: connect again to get its messages");
+        }
     }
 }
 
@@ -162,18 +220,6 @@ static int apply_packet(struct filter_change *change, const struct packet *packe
         }
     }
     return 0;
-}
-
-static void log_refusal(struct device *device, const char *why)
-{
-    uint64_t suppressed = 0;
-    if (token_log_take_line(device_service(device), &device->broker->filters_log,
-                            TOKEN_LOG_LINES_PER_MINUTE, &suppressed) == 0) {
-        return;
-    }
-    struct reason text;
-    reason_set(&text, 0, "%s (%" PRIu64 " earlier refusals were not logged)", why, suppressed);
-    device_log(device, suppressed > 0 ? text.text : why);
 }
 
 // A persistent session's answer waits for its record, but a full node lets it repeat its filters.

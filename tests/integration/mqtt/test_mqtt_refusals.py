@@ -205,6 +205,71 @@ def a_stranger_cannot_take_over_a_session_but_an_equal_token_can(folder):
     expect_equal(payloads(pending(persistent(node.port, "sensor", password=equal))), ["door"])
 
 
+def let_sensor_read(node, *patterns):
+    reads = [word for pattern in (*patterns, "/marker/**") for word in ("--read", pattern)]
+    administer(node, "access", "change", "sensor", "--produce", "/marker/**", *reads)
+
+
+@test
+def a_filter_without_its_right_keeps_its_messages_until_the_right_returns(folder):
+    node, token, app = secured(folder)
+    writer = Mqtt(node.port, password=app)
+
+    def resume(expected, **options):
+        sensor = persistent(node.port, "sensor", password=token, **options)
+        expect_equal(payloads(pending(sensor)), expected)
+        return sensor
+
+    def send(number):
+        for name in ("door", "lamp", "safe"):
+            writer.publish(f"commands/7/{name}", f"{name} {number}")
+
+    sensor = resume([])
+    sensor.subscribe("commands/7/door", "commands/7/lamp", "commands/7/safe")
+    sensor.disconnect()
+    let_sensor_read(node, "/commands/7/lamp")
+    for number in (1, 2):
+        send(number)
+        sensor = resume([f"lamp {number}"])
+        expect_equal(sensor.try_subscribe("commands/7/door").codes, [NOT_AUTHORIZED])
+        sensor.disconnect()
+    sensor = resume([])
+    expect_equal(sensor.unsubscribe("commands/7/safe"), [0], "the code of UNSUBACK")
+    sensor.disconnect()
+    let_sensor_read(node, "/commands/7/**")
+    sensor = resume(["door 1", "door 2"])
+
+    let_sensor_read(node)
+    expect_equal(sensor.wait_closed().code, NOT_AUTHORIZED, "the code when a right goes")
+    send(3)
+    sensor = resume([])
+    let_sensor_read(node, "/commands/7/**")
+    expect("connect again" in sensor.wait_closed().reason, "no remedy when a right returns")
+    resume(["door 3", "lamp 3"]).disconnect()
+
+    let_sensor_read(node)
+    send(4)
+    resume([]).disconnect()
+    resume([], clean=True).disconnect()
+    let_sensor_read(node, "/commands/7/**")
+    resume([])
+
+
+@test
+def a_suspended_filter_keeps_the_retained_values_that_it_is_owed(folder):
+    node, token, app = secured(folder)
+    Mqtt(node.port, password=app).publish("commands/7/door", "open", retain=True)
+    sensor = persistent(node.port, "sensor", password=token)
+    sensor.subscribe("commands/7/#")
+    sensor.receive(acknowledge=False)
+    sensor.disconnect()
+    for right, expected in (("/commands/7/door", []), ("/commands/7/**", ["open"])):
+        let_sensor_read(node, right)
+        sensor = persistent(node.port, "sensor", password=token)
+        expect_equal(payloads(pending(sensor)), expected)
+        sensor.disconnect()
+
+
 @test
 def other_machines_need_tokens_or_an_open_node(folder):
     with Network(folder, "ab") as machines:

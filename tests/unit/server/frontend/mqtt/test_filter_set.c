@@ -41,7 +41,7 @@ static void unsubscribe(struct filter_set *set, const char *text, uint16_t actor
 static bool needs(const struct filter_set *set, const char *text, struct event_id id)
 {
     const struct mqtt_filter *filter = filter_set_find(set, bytes_of_text(text));
-    return filter && !version_vector_covers(&set->cursor, id) &&
+    return filter && (filter->is_suspended || !version_vector_covers(&set->cursor, id)) &&
            !version_vector_covers(&filter->start, id);
 }
 
@@ -88,6 +88,28 @@ START_TEST(a_filter_that_is_added_at_a_node_behind_the_cursor_starts_at_that_nod
     ck_assert(!needs(&set, "old", (struct event_id){100, 1}));
     ck_assert(needs(&set, "old", (struct event_id){101, 1}));
     filter_set_deinit(&set);
+}
+END_TEST
+
+START_TEST(a_suspended_filter_does_not_hold_back_the_cursor_or_enlarge_the_other_filters)
+{
+    struct filter_set set;
+    struct stored stored = {0};
+    filter_set_init(&set, &total_bytes, 1);
+    subscribe(&set, "held", 1, AT(1));
+    subscribe(&set, "other", 1, AT(1));
+    ck_assert_int_eq(filter_set_suspend(&set, filter_set_find(&set, bytes_of_text("held"))), 0);
+    ck_assert_int_eq(version_vector_raise(&set.cursor, 1, 100), 0);
+    store(&set, &stored);
+    filter_set_deinit(&set);
+    filter_set_init(&set, &total_bytes, 1);
+    ck_assert_int_eq(filter_set_merge(&set, &stored.record, 1, 1), FILTER_SET_MERGED);
+    ck_assert(version_vector_equal(&set.cursor, AT(100)));
+    ck_assert_uint_eq(filter_set_find(&set, bytes_of_text("other"))->start.count, 0);
+    ck_assert(version_vector_equal(&filter_set_find(&set, bytes_of_text("held"))->start, AT(1)));
+    ck_assert_ptr_null(filter_set_next_match(&set, NULL, bytes_of_text("held")));
+    filter_set_deinit(&set);
+    buffer_deinit(&stored.room);
 }
 END_TEST
 
@@ -298,12 +320,24 @@ static void deliver(struct world *world)
     const struct version_vector *end = &world->ends[world->node];
     for (unsigned i = 0; i < world->events_count; i++) {
         const struct event_id id = world->events[i].id;
-        if (version_vector_covers(end, id) &&
-            needs(&world->set, TOPIC_NAMES[world->events[i].topic], id)) {
+        const char *topic = TOPIC_NAMES[world->events[i].topic];
+        if (version_vector_covers(end, id) && needs(&world->set, topic, id) &&
+            filter_set_next_match(&world->set, NULL, bytes_of_text(topic))) {
             world->events[i].is_owed = false;
         }
     }
     ck_assert_int_eq(version_vector_merge(&world->set.cursor, end), 0);
+}
+
+static void toggle_suspension(struct filter_set *set, const char *text)
+{
+    struct mqtt_filter *filter = filter_set_find(set, bytes_of_text(text));
+    if (filter && filter->is_suspended) {
+        ck_assert_int_ge(filter_set_reach(set, &filter->start), 0);
+        filter_set_resume(set, filter);
+    } else if (filter) {
+        ck_assert_int_eq(filter_set_suspend(set, filter), 0);
+    }
 }
 
 static void take_step(struct world *world)
@@ -311,7 +345,7 @@ static void take_step(struct world *world)
     const uint16_t actor = (uint16_t)(world->node + 1);
     const unsigned topic = draw(world, TOPICS);
     const unsigned other = draw(world, NODES);
-    const unsigned kind = draw(world, 12);
+    const unsigned kind = draw(world, 13);
     if (kind < 2) {
         subscribe(&world->set, TOPIC_NAMES[topic], actor, &world->ends[world->node]);
         world->is_subscribed[topic] = true;
@@ -330,6 +364,8 @@ static void take_step(struct world *world)
             version_vector_merge(&world->ends[other], &world->ends[draw(world, NODES)]), 0);
     } else if (kind == 7) {
         deliver(world);
+    } else if (kind == 8) {
+        toggle_suspension(&world->set, TOPIC_NAMES[topic]);
     } else if (world->events_count < EVENTS_MAX) {
         publish(world);
     }
@@ -371,6 +407,7 @@ int main(void)
     Suite *suite = suite_create("server/mqtt_filter_set");
     suite_add(suite, a_topic_matches_each_of_its_filters_once);
     suite_add(suite, a_filter_that_is_added_at_a_node_behind_the_cursor_starts_at_that_node_s_end);
+    suite_add(suite, a_suspended_filter_does_not_hold_back_the_cursor_or_enlarge_the_other_filters);
     suite_add(suite, a_retained_value_is_owed_until_a_later_record_has_sent_it);
     suite_add(suite, a_filter_that_both_sides_have_subscribed_to_keeps_an_owed_retained_value);
     suite_add(suite, a_record_stops_before_the_oldest_delivery_that_is_not_acknowledged);
