@@ -417,6 +417,9 @@ static void take_exactly_once(struct device *device, const struct packet *packet
                                           : add_message(device, packet)) {
         note_receipts_changed(device);
         answer_later(device, PACKET_PUBREC, packet->id, CODE_SUCCESS, NULL);
+    } else if (match == RECEIPT_INHERITED && device->state != DEVICE_CONNECTED) {
+        // Without a PUBREC the exchange stays open, so the receipt is an inherited one again.
+        (void)!receipts_add(&publishing->receipts, packet->id, hash, false, 0);
     } else {
         (void)receipts_remove(&publishing->receipts, packet->id);
     }
