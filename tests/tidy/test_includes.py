@@ -164,6 +164,7 @@ TABLE = {
         "server/session/access/audit.h",
         "server/session/access/client_list.h",
         "server/session/access/token_table.h",
+        "server/session/guarded_clock.h",
         "server/session/member_clocks.h",
         "server/session/metrics.h",
         "server/session/node_facts.h",

@@ -10,6 +10,7 @@
 #include "server/frontend/mqtt/retained.h"
 #include "server/frontend/mqtt/topic_filter.h"
 #include "server/session/access/access.h"
+#include "server/session/guarded_clock.h"
 #include "server/session/member_clocks.h"
 #include "server/session/node_facts.h"
 
@@ -195,21 +196,25 @@ void delivery_take_puback(struct device *device, uint16_t packet_id)
 // --- Events ------------------------------------------------------------------------------------
 
 // After a partition, old messages arrive as new ones. A persistent session still gets those of QoS
-// 1, and no message counts as old while its writer's clock is unknown. A clock may have been set
-// back, so a message is older than a subscription only if its id says so too.
+// 1, and no message counts as old while its writer's clock is unknown. Clocks may have been set, so
+// a message of QoS 1 is older than a subscription only if the guarded clock and its id agree.
 static bool is_stale(const struct device *device, const struct mqtt_sending *sending,
                      uint64_t now_ms)
 {
-    bool is_transient = !sending->is_queued;
+    const struct service *service = device_service(device);
+    const struct mqtt_event *read = &sending->read;
+    const bool is_recent =
+        tick_of(read->id.counter) + RECENT_TICKS >= tick_of(sending->since_counter);
     uint64_t stored_ms;
-    bool is_recent =
-        tick_of(sending->read.id.counter) + RECENT_TICKS >= tick_of(sending->since_counter);
-    if ((!is_transient && (device_is_persistent(device) || is_recent)) ||
-        !member_clocks_translate(device_service(device), sending->read.id.actor,
-                                 sending->read.timestamp_ms, &stored_ms)) {
+    if ((sending->is_queued && (device_is_persistent(device) || is_recent)) ||
+        !member_clocks_translate(service, read->id.actor, read->timestamp_ms, &stored_ms)) {
         return false;
     }
-    return stored_ms + STALE_MS < (is_transient ? now_ms : sending->since_ms);
+    if (!sending->is_queued) {
+        return stored_ms + STALE_MS < now_ms;
+    }
+    const uint64_t subscribed_ms = now_ms > sending->since_ms ? now_ms - sending->since_ms : 0;
+    return guarded_clock_age_ms(service, read->id, read->timestamp_ms) > subscribed_ms + STALE_MS;
 }
 
 // Returns false if the event must wait.

@@ -360,6 +360,30 @@ START_TEST(a_clean_start_discards_an_unknown_filter_that_is_clearly_older)
 }
 END_TEST
 
+START_TEST(after_a_cut_a_clean_subscriber_skips_only_surely_older_messages)
+{
+    struct client client = {.id = 'a', .is_clean = true};
+    struct iovec piece;
+    open_cluster(2);
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_cut(&cluster, 0, 1);
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    produce_to(1, "/x", 1, 1);
+    cluster_pass_ms(&cluster, 60000);
+    ck_assert(!connect_to(&client, 0));
+    subscribe(&client, 'x');
+    subscribe(&client, 'y');
+    produce_to(1, "/y", 1, 1);
+    cluster_pass_ms(&cluster, 60000);
+    cluster_part(&cluster, 0, 1, false);
+    ck_assert(await_output(&client, 60000, &piece));
+    ck_assert_int_eq(((const char *)piece.iov_base)[4], 'y');
+    drop(&client);
+    keeper_cluster_close();
+}
+END_TEST
+
 // --- Retired nodes -----------------------------------------------------------------------------
 
 // The members hear nothing of the end of these connections. Returns the node's actor.
@@ -503,6 +527,7 @@ int main(void)
     suite_add(suite, a_client_that_moves_waits_for_a_record_whose_cause_is_late);
     suite_add(suite, a_clean_start_spares_an_unknown_filter_that_may_be_later);
     suite_add(suite, a_clean_start_discards_an_unknown_filter_that_is_clearly_older);
+    suite_add(suite, after_a_cut_a_clean_subscriber_skips_only_surely_older_messages);
     suite_add(suite, one_member_publishes_the_wills_of_a_retired_node);
     suite_add(suite, those_wills_wait_for_a_member_to_which_the_clients_may_have_moved);
     suite_add(suite, a_client_whose_first_record_is_being_stored_has_returned);
