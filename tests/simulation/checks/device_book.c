@@ -63,13 +63,13 @@ void device_book_renew(struct device_book *book, uint32_t number)
     book->messages[number].is_in_round = false;
 }
 
-// The receipt is in the same produce as the message.
+// The receipt is in the same produce as the message. Nobody can read it while it is held back.
 void device_book_carry(struct device_book *book, uint32_t number, const struct machine *machine)
 {
     assert(number < book->messages_count && machine->is_up);
     struct device_message *message = &book->messages[number];
     message->was_missed |= message->stored_count < message->rounds ||
-                           !version_vector_covers(&machine->store->published.vector,
+                           !version_vector_covers(&machine->store->published.causal.shown,
                                                   book->stored[message->last_stored].id);
 }
 
@@ -224,6 +224,16 @@ static void check_lifetime(const struct device_book *book, struct event_id id,
     }
 }
 
+static bool has_repeat(const struct device_book *book, uint32_t number)
+{
+    for (uint32_t i = 0; i < book->repeats_count; i++) {
+        if (book->repeats[i].message == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Without a fault, a node has the receipts of all other nodes before it accepts a device.
 static bool may_lack_receipt(const struct device_book *book, const struct device_message *message,
                              const struct machine *writer)
@@ -235,7 +245,8 @@ static bool may_lack_receipt(const struct device_book *book, const struct device
     bool has_moved = book->moves[message->device] != message->moves ||
                      (writer->is_up &&
                       device_book_has_late_record(book, message->device, writer, message->sent_ns));
-    return message->was_discarded ||
+    const bool was_kept = has_repeat(book, (uint32_t)(message - book->messages));
+    return message->was_discarded || (message->was_misordered && was_kept) ||
            (earlier->machine == writer->index && writer->disk_life != earlier->disk_life) ||
            ((message->was_missed || book->has_forgotten[message->device]) && has_moved &&
             !health_are_all_sound(world, writer->index, message->sent_ns));
@@ -286,6 +297,8 @@ static void take_message(struct device_book *book, const struct machine *writer,
     check_lifetime(book, stored.id, added, message && message->qos == 0 ? DAY_MS : 0);
     if (message) {
         check_stored(book, writer, stored.id, stored.message);
+        message->was_misordered |=
+            message->device < DEVICES && book->is_misordered[message->device];
         message->stored_count++;
         message->last_stored = book->stored_count;
     }
@@ -320,7 +333,13 @@ static void take_state(struct device_book *book, const struct machine *writer, u
         message->was_missed |= is_open && is_stray;
         message->was_discarded |= is_open && is_clean;
     }
-    // A later connection beyond a cut can get a lower id. It then seems to have ended the exchange.
+    // A later connection beyond a cut can get a lower id, so the nodes take the two in the wrong
+    // order. The other connection then seems to have ended this one's exchanges.
+    if (is_first) {
+        book->is_misordered[device] = event_id_compare(record->id, book->connections[device]) < 0;
+        book->connections[device] =
+            book->is_misordered[device] ? book->connections[device] : record->id;
+    }
     for (uint32_t i = 0; is_first && i < book->repeats_count; i++) {
         struct device_message *message = &book->messages[book->repeats[i].message];
         message->was_missed |=

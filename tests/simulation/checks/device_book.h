@@ -35,6 +35,7 @@ struct device_message {
     bool is_in_round;    // the next attempt has the DUP flag
     bool was_missed;     // a node may have accepted its device without having its receipt
     bool was_discarded;  // a node has served a clean start while its exchange was open
+    bool was_misordered; // the connection that took it has a lower id than an earlier one
     bool has_plain_copy; // it is retained, and was stored again without that flag
     uint32_t machines;   // a bit for each one that an attempt went to
     uint32_t moves;      // of its device, before the first attempt
@@ -81,9 +82,11 @@ struct device_book {
     char **names; // of all these events, each once
     uint32_t names_count;
     uint32_t names_capacity;
-    uint32_t moves[DEVICES + 1]; // how often each device has changed nodes
-    unsigned machines[DEVICES];  // of each device's last CONNECT
-    bool has_forgotten[DEVICES]; // a record of the device has had too many witnesses
+    uint32_t moves[DEVICES + 1];          // how often each device has changed nodes
+    unsigned machines[DEVICES];           // of each device's last CONNECT
+    struct event_id connections[DEVICES]; // the highest id of each device's connections
+    bool is_misordered[DEVICES];          // its last connection has a lower one
+    bool has_forgotten[DEVICES];          // a record of the device has had too many witnesses
 };
 
 struct device_book *device_book_new(struct world *world);
