@@ -167,6 +167,24 @@ static bool is_will_due(const struct device *device, const struct session_record
            session_may_publish(device->session, earlier->will);
 }
 
+// A connection that went on after the newest had begun may really be the later one, if their nodes
+// were apart. A match of its receipts only makes the node keep the message as a repeat.
+static int inherit_receipts(struct device *device, const struct session_record *newest)
+{
+    struct receipts *receipts = &device->publishing.receipts;
+    const struct session_record *other = newest;
+    while (service_has_other_members(device_service(device)) &&
+           (other = records_next_held(device, other)) != NULL) {
+        if (event_id_compare(other->id, newest->connection) > 0 &&
+            event_id_compare(other->connection, newest->clean_start) >= 0 &&
+            login_may_take_over(&device->login, &other->login) &&
+            receipts_inherit(receipts, other->receipts)) {
+            return ERR_MEMORY;
+        }
+    }
+    return receipts_inherit(receipts, newest->receipts);
+}
+
 // The will is stored before the first record, so "offline" comes before the device's "online".
 static int succeed_connection(struct device *device, const struct session_record *earlier)
 {
@@ -182,8 +200,7 @@ static int succeed_connection(struct device *device, const struct session_record
     if (device->has_session && records_inherit_window(device, earlier)) {
         return ERR_MEMORY;
     }
-    return device->has_session ? receipts_inherit(&device->publishing.receipts, earlier->receipts)
-                               : 0;
+    return device->has_session ? inherit_receipts(device, earlier) : 0;
 }
 
 bool admission_expects_ending(const struct device *device)

@@ -309,6 +309,43 @@ START_TEST(a_client_that_moves_waits_for_a_record_whose_cause_is_late)
 }
 END_TEST
 
+static void publish_once(struct client *client, bool is_repeat)
+{
+    const uint8_t packet[] = {is_repeat ? 0x3c : 0x34, 7, 0, 1, 'x', 0, 1, 0, '1'};
+    struct iovec piece;
+    send_packet(client, bytes_of(packet, sizeof packet));
+    ck_assert(await_output(client, SETTLE_MS, &piece));
+    ck_assert_uint_eq(*(const uint8_t *)piece.iov_base, 0x50);
+    FRONTEND_MQTT.sent(client->frontend, piece.iov_len);
+}
+
+START_TEST(a_receipt_counts_although_an_earlier_connection_has_a_higher_id)
+{
+    struct client client = {.id = 'a', .expiry_s = DAY_S};
+    open_cluster(2);
+    ck_assert(!visit(&client, 0));
+    cluster_pass_ms(&cluster, 1000);
+    cluster_part(&cluster, 0, 1, true);
+    cluster_cut(&cluster, 0, 1);
+    cluster_pass_ms(&cluster, SETTLE_MS + 100);
+    produce_to(1, "/ahead", 1, 50);
+    ck_assert(visit(&client, 1));
+    ck_assert(connect_to(&client, 0));
+    ck_assert_uint_lt(store_clock(cluster.nodes[0].store), store_clock(cluster.nodes[1].store));
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    publish_once(&client, false);
+    drop(&client);
+    cluster_part(&cluster, 0, 1, false);
+    cluster_pass_ms(&cluster, 60000);
+    ck_assert(connect_to(&client, 1));
+    publish_once(&client, true);
+    cluster_pass_ms(&cluster, 20000);
+    ck_assert_uint_eq(count_of(1, "/x"), 1);
+    drop(&client);
+    keeper_cluster_close();
+}
+END_TEST
+
 // --- Clean starts beyond a cut -----------------------------------------------------------------
 
 // The session has the filter x before the cut. At node 1 it gets the filter y, `pause_ms` before a
@@ -528,6 +565,7 @@ int main(void)
     suite_add(suite, a_clean_start_spares_an_unknown_filter_that_may_be_later);
     suite_add(suite, a_clean_start_discards_an_unknown_filter_that_is_clearly_older);
     suite_add(suite, after_a_cut_a_clean_subscriber_skips_only_surely_older_messages);
+    suite_add(suite, a_receipt_counts_although_an_earlier_connection_has_a_higher_id);
     suite_add(suite, one_member_publishes_the_wills_of_a_retired_node);
     suite_add(suite, those_wills_wait_for_a_member_to_which_the_clients_may_have_moved);
     suite_add(suite, a_client_whose_first_record_is_being_stored_has_returned);
