@@ -48,6 +48,8 @@ static inline void assert_bytes_are(struct bytes bytes, const char *hex)
     struct buffer expected = {0};
     append_hex(&expected, hex);
     ck_assert_uint_eq(bytes.length, expected.length);
-    ck_assert_mem_eq(bytes.data, expected.data, bytes.length);
+    if (bytes.length > 0) {
+        ck_assert_mem_eq(bytes.data, expected.data, bytes.length);
+    }
     buffer_deinit(&expected);
 }

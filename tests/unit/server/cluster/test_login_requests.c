@@ -218,7 +218,8 @@ START_TEST(a_source_takes_its_rules_along_but_not_its_blocks)
     logins_do(0, REQUEST(ACCESS_ADD, "sensors", READ("/a"), TERMS(.source = T("fleet"))), "added");
     logins_do(0, REQUEST(ACCESS_BLOCK, "company", .terms = TERMS(.subject = T("eve"))), "blocked");
     logins_do(1, REQUEST(ACCESS_REMOVE, "company"),
-              "removed source company and its 70 rules; all 2 members know it");
+              "removed source company and its 70 rules; its blocks count again if you trust a "
+              "source with this name; all 2 members know it");
     ck_assert_uint_eq(logins_rows(0, ACCESS_RULED, NULL, NULL, NULL), 1);
     ck_assert_uint_eq(logins_rows(0, ACCESS_KEYS, NULL, NULL, NULL), 0);
     ck_assert_uint_eq(logins_rows(0, ACCESS_BLOCKED, "company", NULL, NULL), 1);

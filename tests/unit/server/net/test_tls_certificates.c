@@ -207,7 +207,9 @@ START_TEST(a_certificate_needs_its_private_key)
     ck_assert_int_gt(length, 39);
     der[20] ^= 1; // in the secret number
     const uint8_t *at = der;
-    ck_assert_ptr_nonnull(d2i_PrivateKey(EVP_PKEY_EC, &world.device.key, &at, length));
+    EVP_PKEY_free(world.device.key);
+    world.device.key = d2i_PrivateKey(EVP_PKEY_EC, NULL, &at, length);
+    ck_assert_ptr_nonnull(world.device.key);
     OPENSSL_free(der);
     struct visit refused = visit(true, 0);
     ck_assert(refused.names_count == 1 && !refused.is_served);
