@@ -91,7 +91,7 @@ def tails_keep_their_rule_across_the_upgrade_and_a_change_of_node(folder: str) -
             expect_equal(found, [label], "old server-sent events")
             found, new_id = follow(left, new_id, label)
             expect_equal(found, [f".{label}", label], "new server-sent events")
-            gone.start()
+            wait_until(gone.start().may_produce, "the node is back", 30)
             cluster.wait_equal()
         expect_equal(old_tail.stdout.lines(), ["a", "b", "c"], "the old tail")
         expect_equal(new_tail.stdout.lines(), [".a", "a", ".b", "b", ".c", "c"], "the new tail")
