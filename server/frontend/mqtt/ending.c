@@ -66,6 +66,23 @@ static void begin_write(struct device *device, uint64_t now_ms)
     }
 }
 
+// Whether a later connection in this loop has taken the will, and its record has not come round.
+static bool has_successor(const struct device *device)
+{
+    const struct session_key *key = &device->records.key;
+    for (const struct device *other = device_next_with_key(device->broker, NULL, key); other;
+         other = device_next_with_key(device->broker, other, key)) {
+        const bool is_later =
+            event_id_is_none(other->records.connection)
+                ? other->state == DEVICE_REGISTERING
+                : event_id_compare(other->records.connection, device->records.connection) > 0;
+        if (is_later && login_may_take_over(&other->login, &device->login)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void ending_begin(struct device *device)
 {
     struct session *session;
@@ -75,7 +92,9 @@ void ending_begin(struct device *device)
         device->state = DEVICE_DONE;
         return;
     }
+    // If the successor's record cannot be stored, the recovery publishes the will.
     if (has_failed_load || device->has_broken_filters ||
+        (device->will_events > 0 && has_successor(device)) ||
         broker_open_session(device->broker, device, &session)) {
         give_up(device);
         return;

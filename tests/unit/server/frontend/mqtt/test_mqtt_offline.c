@@ -161,6 +161,28 @@ START_TEST(the_wait_for_connack_is_not_silence)
 }
 END_TEST
 
+START_TEST(a_connection_that_ends_while_its_successor_registers_leaves_the_will_to_it)
+{
+    struct client old = {.id = 'a', .expiry_s = 600, .has_will = true};
+    struct client successor = old;
+    struct iovec piece;
+    open_cluster(1);
+    ck_assert(!connect_to(&old, 0));
+    begin_connect(&successor, 0);
+    ck_assert(!await_output(&successor, 100, &piece));
+    cluster.nodes[0].is_store_frozen = true;
+    ck_assert(!await_output(&successor, 1000, &piece));
+    drop(&old);
+    cluster.nodes[0].is_store_frozen = false;
+    ck_assert(await_output(&successor, SETTLE_MS, &piece));
+    FRONTEND_MQTT.sent(successor.frontend, piece.iov_len);
+    ck_assert(!await_output(&successor, SETTLE_MS, &piece));
+    ck_assert_uint_eq(count_of(0, "/a"), 1);
+    drop(&successor);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_session_survives_a_clock_that_jumps_ahead)
 {
     for (unsigned nodes = 1; nodes <= 2; nodes++) {
@@ -554,6 +576,7 @@ int main(void)
     Suite *suite = suite_create("server/mqtt_offline");
     suite_add(suite, a_short_session_expires_on_time);
     suite_add(suite, the_wait_for_connack_is_not_silence);
+    suite_add(suite, a_connection_that_ends_while_its_successor_registers_leaves_the_will_to_it);
     suite_add(suite, a_session_survives_a_clock_that_jumps_ahead);
     suite_add(suite, a_session_that_ended_in_1970_counts_from_the_corrected_time);
     suite_add(suite, a_discarded_session_of_1970_does_not_come_back);
