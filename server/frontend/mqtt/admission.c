@@ -197,6 +197,8 @@ static int succeed_connection(struct device *device, const struct session_record
             return ERR_MEMORY;
         }
     }
+    device->records.follows_open = device->has_session && earlier->state == RECORD_CONNECTED &&
+                                   earlier->id.actor == service_actor(device_service(device));
     if (device->has_session && records_inherit_window(device, earlier)) {
         return ERR_MEMORY;
     }

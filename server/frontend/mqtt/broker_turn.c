@@ -40,7 +40,7 @@ static void show_record(struct broker *broker, const struct mqtt_event *read)
     for (struct device *device = device_next_with_key(broker, NULL, &key); device;
          device = device_next_with_key(broker, device, &key)) {
         records_take(device, read);
-        if (!list_is_empty(&device->records.held)) {
+        if (!list_is_empty(&device->records.held) || device->state == DEVICE_REGISTERING) {
             device_wake(device);
         }
     }

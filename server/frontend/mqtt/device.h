@@ -83,6 +83,7 @@ struct records {
     struct mqtt_reader reader;
     uint32_t reads_count;
     bool is_read_outdated;
+    bool follows_open; // it resumes from a connection of this node that may still store messages
     struct version_vector loaded;
     struct list_node held;   // the records that cannot be judged yet, one for each actor
     struct buffer witnesses; // these two as in session_record

@@ -215,8 +215,7 @@ static void advance_opening(struct device *device)
     if (device->state == DEVICE_WAITING) {
         (is_recovered(device) ? wait_for_successor : wait_for_predecessor)(device);
     }
-    if (device->state == DEVICE_REGISTERING &&
-        (device->is_casual || !event_id_is_none(device->records.connection))) {
+    if (device->state == DEVICE_REGISTERING && (device->is_casual || records_catch_up(device))) {
         admission_welcome(device);
     }
 }

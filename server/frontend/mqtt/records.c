@@ -399,9 +399,41 @@ static bool is_earlier(const struct device *device, const struct session_record 
                : event_id_compare(record->connection, records->connection) < 0;
 }
 
+// The loaded record of that connection is outdated. ERR_MEMORY.
+static int take_last_receipts(struct device *device, const struct session_record *record)
+{
+    struct receipts *receipts = &device->publishing.receipts;
+    receipts_deinit(receipts);
+    buffer_clear(&device->records.witnesses);
+    device->records.need = RECORD_NEEDED;
+    return witnesses_take_over(&device->records, record)
+               ? ERR_MEMORY
+               : receipts_inherit(receipts, record->receipts);
+}
+
+bool records_catch_up(struct device *device)
+{
+    const struct records *records = &device->records;
+    if (event_id_is_none(records->connection) ||
+        (records->follows_open &&
+         !version_vector_covers(&device->broker->watched, records->connection))) {
+        return false;
+    }
+    for (const struct session_record *record = records_next_held(device, NULL);
+         record && records->follows_open; record = records_next_held(device, record)) {
+        if (record->id.actor == records->connection.actor && is_earlier(device, record) &&
+            login_may_take_over(&device->login, &record->login) &&
+            take_last_receipts(device, record)) {
+            device_close_for_memory(device);
+            return false;
+        }
+    }
+    return true;
+}
+
 bool records_can_judge(const struct device *device)
 {
-    return !list_is_empty(&device->records.held) &&
+    return !list_is_empty(&device->records.held) && device->state != DEVICE_REGISTERING &&
            (!event_id_is_none(device->records.connection) ||
             (device->state == DEVICE_CONNECTED && device->records.need != RECORD_NEEDED &&
              device->publishing.open_count == 0));

@@ -36,6 +36,10 @@ int records_absorb(struct device *device, bool resumes) MUST_CHECK;
 // Continues the packet ids of that record. ERR_MEMORY.
 int records_inherit_window(struct device *device, const struct session_record *record) MUST_CHECK;
 
+// Whether the device's first record is stored, and it has the receipts that its predecessor at this
+// node has stored before that record.
+bool records_catch_up(struct device *device);
+
 // Whether records are held, and the device's own first record is not on its way.
 bool records_can_judge(const struct device *device);
 

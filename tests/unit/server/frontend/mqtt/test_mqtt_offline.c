@@ -341,6 +341,31 @@ static void publish_once(struct client *client, bool is_repeat)
     FRONTEND_MQTT.sent(client->frontend, piece.iov_len);
 }
 
+START_TEST(a_receipt_counts_that_was_being_stored_when_the_client_came_back)
+{
+    static const uint8_t FIRST[] = {0x34, 7, 0, 1, 'x', 0, 1, 0, '1'};
+    struct client old = {.id = 'a', .expiry_s = DAY_S};
+    struct client successor = old;
+    struct iovec piece;
+    open_cluster(_i);
+    ck_assert(!connect_to(&old, 0));
+    begin_connect(&successor, 0);
+    ck_assert(!await_output(&successor, 100, &piece));
+    cluster.nodes[0].is_store_frozen = true;
+    send_packet(&old, bytes_of(FIRST, sizeof FIRST));
+    ck_assert(!await_output(&successor, 500, &piece));
+    cluster.nodes[0].is_store_frozen = false;
+    ck_assert(await_output(&successor, SETTLE_MS, &piece));
+    FRONTEND_MQTT.sent(successor.frontend, piece.iov_len);
+    publish_once(&successor, true);
+    drop(&old);
+    cluster_pass_ms(&cluster, 20000);
+    ck_assert_uint_eq(count_of(0, "/x"), 1);
+    drop(&successor);
+    keeper_cluster_close();
+}
+END_TEST
+
 START_TEST(a_receipt_counts_although_an_earlier_connection_has_a_higher_id)
 {
     struct client client = {.id = 'a', .expiry_s = DAY_S};
@@ -588,6 +613,7 @@ int main(void)
     suite_add(suite, a_clean_start_spares_an_unknown_filter_that_may_be_later);
     suite_add(suite, a_clean_start_discards_an_unknown_filter_that_is_clearly_older);
     suite_add(suite, after_a_cut_a_clean_subscriber_skips_only_surely_older_messages);
+    suite_add_loop(suite, a_receipt_counts_that_was_being_stored_when_the_client_came_back, 1, 3);
     suite_add(suite, a_receipt_counts_although_an_earlier_connection_has_a_higher_id);
     suite_add(suite, one_member_publishes_the_wills_of_a_retired_node);
     suite_add(suite, those_wills_wait_for_a_member_to_which_the_clients_may_have_moved);
