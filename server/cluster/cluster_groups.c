@@ -39,7 +39,7 @@ void cluster_move_consumers(struct cluster *cluster)
     for (uint32_t i = 0; i < count; i++) {
         fitness[i] = replica_fitness(cluster->replica, links[i].id);
     }
-    attachments_turn(cluster->attachments, links, fitness, count,
+    attachments_turn(cluster->attachments, cluster->replica, links, fitness, count,
                      replica_fitness(cluster->replica, 0),
                      replica_indirect_members(cluster->replica));
     if (groups_begin_roll_call(cluster->groups)) {

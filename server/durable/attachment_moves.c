@@ -96,15 +96,16 @@ static void release_ended_links(struct attachments *attachments)
     }
 }
 
-void attachments_turn(struct attachments *attachments, const struct replica_link *links,
-                      const enum fitness *fitness, uint32_t links_count, enum fitness own_fitness,
+void attachments_turn(struct attachments *attachments, const struct replica *replica,
+                      const struct replica_link *links, const enum fitness *fitness,
+                      uint32_t links_count, enum fitness own_fitness,
                       struct indirect_members indirect)
 {
     const struct service *service = attachments->service;
     release_ended_links(attachments);
     struct coordinators *coordinators = &attachments->coordinators;
     bool is_changed =
-        coordinators_update(coordinators, &node_identity(attachments->node)->node, links,
+        coordinators_update(coordinators, replica, &node_identity(attachments->node)->node, links,
                             links_count, store_port_vector(service->port), service->now);
     is_changed |= coordinators_set_fitness(coordinators, 0, own_fitness);
     for (uint32_t i = 0; i < links_count; i++) {

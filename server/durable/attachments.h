@@ -28,8 +28,9 @@ void attachments_take_call(struct attachments *attachments, struct call *call);
 
 // Moves consumers whose coordinator is another one; each turn of the driver. `links`: the members
 // that this node has a link to now; `fitness`: theirs, one by one.
-void attachments_turn(struct attachments *attachments, const struct replica_link *links,
-                      const enum fitness *fitness, uint32_t links_count, enum fitness own_fitness,
+void attachments_turn(struct attachments *attachments, const struct replica *replica,
+                      const struct replica_link *links, const enum fitness *fitness,
+                      uint32_t links_count, enum fitness own_fitness,
                       struct indirect_members indirect);
 
 // After groups_shut_down: letters are refused from now on.

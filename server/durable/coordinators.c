@@ -88,9 +88,24 @@ static struct coordinator *find_or_add(struct coordinators *coordinators,
     return other;
 }
 
+// A node may hold events that no other takes, such as those behind the seal of a forced retirement.
+static bool has_caught_up(const struct replica *replica, const struct version_vector *held,
+                          const struct version_vector *wanted)
+{
+    for (uint32_t i = 0; i < wanted->count; i++) {
+        const struct version_entry *entry = &wanted->entries[i];
+        uint64_t has = version_vector_get(held, entry->actor);
+        if (has < entry->counter && has < replica_takes_up_to(replica, entry->actor)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 // Whether the other one counts by now, and whether this node has yet to catch up with it.
-static bool judge(struct coordinator *other, const struct replica_link *link,
-                  const struct version_vector *own, struct instant now)
+static bool judge(struct coordinator *other, const struct replica *replica,
+                  const struct replica_link *link, const struct version_vector *own,
+                  struct instant now)
 {
     bool counted = other->counts;
     bool is_late =
@@ -100,8 +115,8 @@ static bool judge(struct coordinator *other, const struct replica_link *link,
         other->is_ahead = other->is_noted;
     }
     other->counts =
-        counted || is_late || (link->held && version_vector_includes(link->held, &other->wanted));
-    other->is_ahead = other->is_ahead && !is_late && !version_vector_includes(own, &other->theirs);
+        counted || is_late || (link->held && has_caught_up(replica, link->held, &other->wanted));
+    other->is_ahead = other->is_ahead && !is_late && !has_caught_up(replica, own, &other->theirs);
     if (other->counts) {
         version_vector_deinit(&other->wanted);
     }
@@ -125,8 +140,8 @@ static bool has_stayed(const struct coordinators *coordinators, const struct coo
     return false;
 }
 
-bool coordinators_update(struct coordinators *coordinators, const struct uuid *self,
-                         const struct replica_link *links, uint32_t count,
+bool coordinators_update(struct coordinators *coordinators, const struct replica *replica,
+                         const struct uuid *self, const struct replica_link *links, uint32_t count,
                          const struct version_vector *own, struct instant now)
 {
     bool is_changed = remove_gone(coordinators, links, count, now);
@@ -142,7 +157,7 @@ bool coordinators_update(struct coordinators *coordinators, const struct uuid *s
         }
         struct coordinator *other = find_or_add(coordinators, &links[i], own, now);
         if (other) {
-            is_changed |= judge(other, &links[i], own, now);
+            is_changed |= judge(other, replica, &links[i], own, now);
             is_changed |= links[i].sends_late && !other->sends_late;
             other->sends_late = links[i].sends_late;
             bool is_behind = other->is_ahead && !has_stayed(coordinators, other);

@@ -38,8 +38,8 @@ void coordinators_deinit(struct coordinators *coordinators);
 
 // Looks at the links as they are now; `own` is what this node holds. True: for some subscription
 // it may be another one than before.
-bool coordinators_update(struct coordinators *coordinators, const struct uuid *self,
-                         const struct replica_link *links, uint32_t count,
+bool coordinators_update(struct coordinators *coordinators, const struct replica *replica,
+                         const struct uuid *self, const struct replica_link *links, uint32_t count,
                          const struct version_vector *own, struct instant now);
 
 // Notes the fitness of the member at `link`; 0: of this node. True: it has changed.

@@ -2,10 +2,11 @@
 
 #include <stdio.h>
 
+#include "replication/replica_state.h"
 #include "server/durable/coordinators.h"
 #include "tests/unit/check_main.h"
 
-enum { NODES = 3, NAMES = 300, LONG_MS = 60000 };
+enum { NODES = 3, NAMES = 300, LONG_MS = 60000, RETIRED = 9, SEAL = 40 };
 
 // One node and its links to others; node 0 is itself where nothing else is said.
 struct view {
@@ -15,6 +16,9 @@ struct view {
     struct version_vector own;
     struct instant now;
 };
+
+static struct strand_limit seal = {.actor = RETIRED, .reason = LIMIT_FENCED, .counter = SEAL};
+static const struct replica REPLICA = {.limits = {.entries = &seal, .count = 1, .capacity = 1}};
 
 static struct uuid uuid_of(unsigned node)
 {
@@ -36,7 +40,7 @@ static struct replica_link link_to(unsigned node, const struct version_vector *h
 static bool update(struct view *view, unsigned self)
 {
     struct uuid uuid = uuid_of(self);
-    return coordinators_update(&view->coordinators, &uuid, view->links, view->links_count,
+    return coordinators_update(&view->coordinators, &REPLICA, &uuid, view->links, view->links_count,
                                &view->own, view->now);
 }
 
@@ -168,6 +172,26 @@ START_TEST(node_that_was_away_leaves_all_to_the_others_until_it_has_caught_up)
 }
 END_TEST
 
+START_TEST(events_behind_a_seal_are_not_waited_for)
+{
+    for (int is_here = 0; is_here < 2; is_here++) {
+        struct version_vector theirs = {0};
+        struct view view = {.links = {link_to(1, &theirs)}, .links_count = 1};
+        struct version_vector *less = is_here ? &theirs : &view.own;
+        ck_assert_int_eq(version_vector_set(is_here ? &view.own : &theirs, RETIRED, SEAL + 5), 0);
+        ck_assert_int_eq(version_vector_set(less, RETIRED, SEAL - 1), 0);
+        (void)update(&view, 0);
+        ck_assert_uint_eq(chosen(&view, 0, is_here ? 1 : 0), 0);
+        ck_assert_int_eq(version_vector_set(less, RETIRED, SEAL), 0);
+        ck_assert(update(&view, 0));
+        ck_assert_uint_gt(chosen(&view, 0, 0), 0);
+        ck_assert_uint_gt(chosen(&view, 0, 1), 0);
+        version_vector_deinit(&theirs);
+        view_close(&view);
+    }
+}
+END_TEST
+
 START_TEST(node_that_stayed_with_a_member_keeps_its_groups_when_another_returns)
 {
     const struct version_vector nothing = {0};
@@ -249,6 +273,7 @@ int main(void)
     suite_add(suite, extra_link_changes_nothing_until_it_stays);
     suite_add(suite, member_counts_once_it_holds_what_was_held_when_its_link_came_up);
     suite_add(suite, node_that_was_away_leaves_all_to_the_others_until_it_has_caught_up);
+    suite_add(suite, events_behind_a_seal_are_not_waited_for);
     suite_add(suite, node_that_stayed_with_a_member_keeps_its_groups_when_another_returns);
     suite_add(suite, nobody_is_left_out_for_good);
     suite_add(suite, only_the_fittest_members_coordinate);
