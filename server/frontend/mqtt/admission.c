@@ -167,16 +167,15 @@ static bool is_will_due(const struct device *device, const struct session_record
            session_may_publish(device->session, earlier->will);
 }
 
-// A connection that went on after the newest had begun may really be the later one, if their nodes
-// were apart. A match of its receipts only makes the node keep the message as a repeat.
+// A connection with a lower id may really be the later one, if their nodes were apart. A match of
+// its receipts only makes the node keep the message as a repeat, and the witnesses decide.
 static int inherit_receipts(struct device *device, const struct session_record *newest)
 {
     struct receipts *receipts = &device->publishing.receipts;
     const struct session_record *other = newest;
     while (service_has_other_members(device_service(device)) &&
            (other = records_next_held(device, other)) != NULL) {
-        if (event_id_compare(other->id, newest->connection) > 0 &&
-            event_id_compare(other->connection, newest->clean_start) >= 0 &&
+        if (event_id_compare(other->connection, newest->clean_start) >= 0 &&
             login_may_take_over(&device->login, &other->login) &&
             receipts_inherit(receipts, other->receipts)) {
             return ERR_MEMORY;

@@ -366,7 +366,8 @@ START_TEST(a_receipt_counts_that_was_being_stored_when_the_client_came_back)
 }
 END_TEST
 
-START_TEST(a_receipt_counts_although_an_earlier_connection_has_a_higher_id)
+// The earlier connection has a higher id than the later one, which lasts for `pause_ms`.
+static void repeat_after_misordered_connections(unsigned pause_ms)
 {
     struct client client = {.id = 'a', .expiry_s = DAY_S};
     open_cluster(2);
@@ -379,7 +380,7 @@ START_TEST(a_receipt_counts_although_an_earlier_connection_has_a_higher_id)
     ck_assert(visit(&client, 1));
     ck_assert(connect_to(&client, 0));
     ck_assert_uint_lt(store_clock(cluster.nodes[0].store), store_clock(cluster.nodes[1].store));
-    cluster_pass_ms(&cluster, SETTLE_MS);
+    cluster_pass_ms(&cluster, pause_ms);
     publish_once(&client, false);
     drop(&client);
     cluster_part(&cluster, 0, 1, false);
@@ -390,6 +391,17 @@ START_TEST(a_receipt_counts_although_an_earlier_connection_has_a_higher_id)
     ck_assert_uint_eq(count_of(1, "/x"), 1);
     drop(&client);
     keeper_cluster_close();
+}
+
+START_TEST(a_receipt_counts_although_an_earlier_connection_has_a_higher_id)
+{
+    repeat_after_misordered_connections(SETTLE_MS);
+}
+END_TEST
+
+START_TEST(a_receipt_counts_although_all_records_of_its_connection_have_lower_ids)
+{
+    repeat_after_misordered_connections(0);
 }
 END_TEST
 
@@ -615,6 +627,7 @@ int main(void)
     suite_add(suite, after_a_cut_a_clean_subscriber_skips_only_surely_older_messages);
     suite_add_loop(suite, a_receipt_counts_that_was_being_stored_when_the_client_came_back, 1, 3);
     suite_add(suite, a_receipt_counts_although_an_earlier_connection_has_a_higher_id);
+    suite_add(suite, a_receipt_counts_although_all_records_of_its_connection_have_lower_ids);
     suite_add(suite, one_member_publishes_the_wills_of_a_retired_node);
     suite_add(suite, those_wills_wait_for_a_member_to_which_the_clients_may_have_moved);
     suite_add(suite, a_client_whose_first_record_is_being_stored_has_returned);
