@@ -63,9 +63,9 @@ void connection_addresses_rotate(const struct connection_addresses *addresses, s
 // The index of the client's address; 0 if the client went on to the node's Unix socket.
 size_t connection_addresses_find(const struct connection_addresses *addresses, struct weir *weir);
 
-// What a connection is made with besides: TLS, as given, else as WEIR_TLS, WEIR_CA, WEIR_CERT and
-// WEIR_KEY say; and the token, from its file, else WEIR_TOKEN. `token` must last until the client
-// is made. ERR_IO and ERR_INVALID with a reason.
+// Sets TLS and the token from the options. Missing options are taken from WEIR_TLS, WEIR_CA,
+// WEIR_CERT, WEIR_KEY and WEIR_TOKEN. `token` must last until the client is made. Fails with
+// ERR_IO or ERR_INVALID, and gives a reason.
 enum { CONNECTION_TOKEN_SIZE = WEIR_TOKEN_TEXT_SIZE };
 int connection_options_secure(const struct connection_options *options, struct weir_options *out,
                               char token[CONNECTION_TOKEN_SIZE], struct reason *reason) MUST_CHECK;

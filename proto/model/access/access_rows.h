@@ -7,6 +7,6 @@
 // Takes a row off the front of *rest, into which the views point. ERR_INVALID or ERR_VERSION.
 int access_rows_take(struct bytes *rest, struct access_event *event_out) MUST_CHECK;
 
-// Returns the JSON key set that a source uses: its fixed keys, or else those in `rows`. It is empty
-// if there are none.
+// Returns the source's fixed keys as a JSON key set. For a source without fixed keys, returns the
+// set in `rows`, which may be empty.
 struct bytes access_rows_keys(struct bytes rows, const struct access_event *source);

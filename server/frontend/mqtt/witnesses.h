@@ -11,7 +11,7 @@ int witnesses_take_over(struct records *records, const struct session_record *re
 // Sets `is_witness`, `witnesses` and `forgotten` of the device's next record.
 void witnesses_describe(struct device *device, uint64_t now_ms, struct session_record *record);
 
-// The evidence about one RECORD_REPEAT. Zero-initialised, there is none.
+// The evidence about one RECORD_REPEAT. A zeroed struct holds no evidence.
 struct testimony {
     struct event_id taken; // the latest connection that has taken such a message and left it open
     struct event_id ended; // the latest connection that may have ended such an exchange

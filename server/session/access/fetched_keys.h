@@ -45,9 +45,9 @@ void fetched_keys_notify(void *fetched_keys);
 struct bytes access_stored_keys(const struct access_fold *fold, const struct uuid *keys_id,
                                 struct event_id *id_out);
 
-// Returns the key set by which this node checks the source's JWTs: its fixed keys, or else this
-// node's fetch, or else the stored set. It may be empty. Whoever changes a result raises
-// `logins_version` of the fold, and publishes the access anew. The first loop's thread.
+// Returns the key set that checks the source's JWTs, which may be empty. Fixed keys come first,
+// then the keys that this node has fetched, then the stored ones. Code that changes the result must
+// raise the fold's `logins_version` and publish the access again. Call it only on the first loop.
 struct bytes fetched_keys_in_use(const struct node *node, const struct access_fold *fold,
                                  const struct uuid *source, const struct login_terms *terms);
 

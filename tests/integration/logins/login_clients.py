@@ -56,7 +56,7 @@ def tls_context(node, certificate=None):
 
 @dataclasses.dataclass
 class Refusal:
-    """`kind` is "login", "rights" or "busy", or the protocol's code if that is none of these."""
+    """`kind` is "login", "rights" or "busy". Other refusals have the protocol's own code."""
 
     kind: object
     text: str
