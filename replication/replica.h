@@ -518,6 +518,21 @@ bool replica_sees_slow_line(const struct replica *replica);
 // How far events of that actor are taken from others, as some never come; UINT64_MAX: all.
 uint64_t replica_takes_up_to(const struct replica *replica, uint16_t actor);
 
+// Whether `held` includes `wanted`, apart from events that never come, such as those behind a seal.
+static inline bool replica_vector_includes(const struct replica *replica,
+                                           const struct version_vector *held,
+                                           const struct version_vector *wanted)
+{
+    for (uint32_t i = 0; i < wanted->count; i++) {
+        const struct version_entry *entry = &wanted->entries[i];
+        uint64_t has = version_vector_get(held, entry->actor);
+        if (has < entry->counter && has < replica_takes_up_to(replica, entry->actor)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 // Whether the voter's record still has a copy of events that are in the log. The next write of the
 // record drops it, and an erasure must wait for that.
 bool replica_vote_copies_log(const struct replica *replica);

@@ -100,13 +100,9 @@ static bool is_held(const struct cluster_access *access, struct bytes cursor)
 {
     const struct cluster *cluster = access->cluster;
     struct version_vector wanted = {0};
-    bool is_held = version_vector_decode(&cursor, &wanted) == 0;
-    for (uint32_t i = 0; i < wanted.count && is_held && cluster; i++) {
-        const struct version_entry *entry = &wanted.entries[i];
-        uint64_t has = version_vector_get(&cluster->scan.seen, entry->actor);
-        is_held =
-            has >= entry->counter || has >= replica_takes_up_to(cluster->replica, entry->actor);
-    }
+    bool is_held =
+        version_vector_decode(&cursor, &wanted) == 0 &&
+        (!cluster || replica_vector_includes(cluster->replica, &cluster->scan.seen, &wanted));
     version_vector_deinit(&wanted);
     return is_held;
 }

@@ -88,20 +88,6 @@ static struct coordinator *find_or_add(struct coordinators *coordinators,
     return other;
 }
 
-// A node may hold events that no other takes, such as those behind the seal of a forced retirement.
-static bool has_caught_up(const struct replica *replica, const struct version_vector *held,
-                          const struct version_vector *wanted)
-{
-    for (uint32_t i = 0; i < wanted->count; i++) {
-        const struct version_entry *entry = &wanted->entries[i];
-        uint64_t has = version_vector_get(held, entry->actor);
-        if (has < entry->counter && has < replica_takes_up_to(replica, entry->actor)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 // Whether the other one counts by now, and whether this node has yet to catch up with it.
 static bool judge(struct coordinator *other, const struct replica *replica,
                   const struct replica_link *link, const struct version_vector *own,
@@ -114,9 +100,10 @@ static bool judge(struct coordinator *other, const struct replica *replica,
         other->is_noted = version_vector_copy(&other->theirs, link->held) == 0;
         other->is_ahead = other->is_noted;
     }
-    other->counts =
-        counted || is_late || (link->held && has_caught_up(replica, link->held, &other->wanted));
-    other->is_ahead = other->is_ahead && !is_late && !has_caught_up(replica, own, &other->theirs);
+    other->counts = counted || is_late ||
+                    (link->held && replica_vector_includes(replica, link->held, &other->wanted));
+    other->is_ahead =
+        other->is_ahead && !is_late && !replica_vector_includes(replica, own, &other->theirs);
     if (other->counts) {
         version_vector_deinit(&other->wanted);
     }
