@@ -25,6 +25,8 @@ def run_page(folder: str, page: str, *alerts: tuple[str, str]) -> None:
                 command = shown.replace("run serve", "run serve --as-root")  # tests may be root
                 expect_printed(command, section.run(command), expected)
                 count += 1
+            # A killed worker can leave a job open whose reply the page has already shown.
+            section.run("jobs -p | xargs -r kill; wait")
     expect(0 < count == len(examples(page)), f"only {count} examples have run")
     expect_alerts_later(node, *alerts)
 
