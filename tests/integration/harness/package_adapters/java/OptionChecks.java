@@ -5,6 +5,7 @@ import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.Function;
+import weir.client.ConflictException;
 import weir.client.DeliveryOptions;
 import weir.client.Event;
 import weir.client.Expect;
@@ -100,13 +101,18 @@ final class OptionChecks {
     var parts = List.of(Part.append("/t", List.of(NewEvent.text(""))).delay(Duration.ofHours(1)));
     String first = client.produce("/t", later, NewEvent.text("")).timer().orElseThrow();
     String second = client.transact("transaction", parts).parts().get(0).timer().orElseThrow();
+    Produced repeat = client.produce("/t", later, NewEvent.text(""));
+    expect(List.of(repeat.timer().orElseThrow(), "" + repeat.cancelled()), first, "false");
     for (boolean cancelled : List.of(false, true)) {
-      Produced produced = client.produce("/t", later, NewEvent.text(""));
       var part = client.transact("transaction", parts).parts().get(0);
-      expect(List.of(produced.timer().orElseThrow(), part.timer().orElseThrow()), first, second);
-      expect(List.of(produced.cancelled() + " " + part.cancelled()), cancelled + " " + cancelled);
-      client.cancelTimer(first);
+      expect(List.of(part.timer().orElseThrow(), "" + part.cancelled()), second, "" + cancelled);
       client.cancelTimer(second);
+    }
+    client.cancelTimer(first);
+    try {
+      throw new AssertionError("no conflict: " + client.produce("/t", later, NewEvent.text("")));
+    } catch (ConflictException conflict) {
+      expect(List.of("" + conflict.getMessage().contains(first)), "true");
     }
   }
 
