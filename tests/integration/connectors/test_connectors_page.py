@@ -26,7 +26,7 @@ def every_example_has_a_test(_: str) -> None:
 def try_projection(folder: str, client: str, places: dict[str, str]) -> None:
     node = Server(folder)
     with manual_section("A projection", node, places, "projections.md") as section:
-        section.run_examples(end=3 if places else None)  # the later query is for SQLite
+        section.run_examples()
         (closed,) = node.produce("/accounts/7", "{}", options=("--attr", "type=Closed"))
         query = re.findall(r"```sql\n(.*?)```", read_page("projections.md"), re.DOTALL)[0]
         query = query.replace("$1", "'balances'").replace("$2", f"'{closed}'")

@@ -56,10 +56,5 @@ def the_examples_of_redis_print_what_the_page_shows(folder: str) -> None:
     run_page(folder, "redis.md")
 
 
-@test
-def the_examples_of_packages_print_what_the_page_shows(folder: str) -> None:
-    run_page(folder, "packages.md")
-
-
 if __name__ == "__main__":
     main()

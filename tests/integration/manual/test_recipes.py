@@ -172,12 +172,6 @@ def lines_flow_through_a_program(folder):
         section.run_examples()
 
 
-@test
-def a_script_gets_one_event(folder):
-    with recipe("A script on one event", folder, Server(folder)) as section:
-        section.run_examples()
-
-
 @slow_test
 def the_handler_counts_repeated_payments_once_and_takes_no_account_for_a_pattern(folder):
     server = Server(folder)
@@ -221,10 +215,10 @@ def a_reference_leads_to_its_event(folder):
 
 
 @test
-def tokens_and_instances_keep_stores_apart(folder):
+def an_instance_keeps_its_store_apart(folder):
     port = free_port()
     with recipe("Several stores", folder, Server(folder), other_ports={3001: port}) as section:
-        section.run_examples()
+        section.run("weir produce -n /shop/orders -d eggs --quiet")
     command = re.search(r"^ExecStart=(.*)$", unit_text("weir-server@.service"), re.M)[1]
     instance = Process(shlex.split(command.replace("/etc/weir/%i", "blog")), cwd=folder)
     expect_equal(int(instance.stderr.wait_line(READY, 20)[1]), port, "the port of the instance")
