@@ -395,8 +395,9 @@ def measure_bulk(run: Run) -> None:
         return events / took, used / events * 1e6
 
     table = run.compare.Table([types.SimpleNamespace(name=n, values=v) for n, v in loads.items()])
-    rows = ["three attributes, {} [events/s]", "their cost, {} [processor µs/event]"]
-    table.measure([row.format("by load") for row in rows], run.rounds, fill)
+    rate = "by load [events/s]"  # the processor time is only printed
+    table.measure([rate, "by load [processor µs/event]"], run.rounds, fill)
+    found = table.rows[rate]
     for name in list(loads)[1:]:
-        for row, found in zip(rows, table.rows.values(), strict=True):
-            run.rows[row.format(name)] = {"weir": found[name], plain: found[plain]}
+        row = f"three attributes, {name} [events/s]"
+        run.rows[row] = {"weir": found[name], plain: found[plain]}
