@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""docs/http.md does what it says: its examples, its recipes, and those of docs/scripts.md."""
+"""docs/http.md does what it says: its examples, its recipes, and the script of docs/scripts.md."""
 
 import os
 import re
@@ -13,6 +13,42 @@ from harness.weir_test import CLI, ENVIRONMENT, SLOWNESS, Process, Server
 from harness.weir_test import expect, expect_equal, free_port, main, run_weir, slow_test, test
 
 WHERE = "localhost:3000"  # in the page
+
+# Confirms each order and then saves its cursor, so a crash repeats at most one order.
+WORKER = """
+import base64, http.client, json, os, pathlib, time, urllib.request
+
+CURSOR = pathlib.Path("confirmed.cursor")
+
+def ask(path, data=None):
+    headers = {"Authorization": "Bearer " + os.environ["WEIR_TOKEN"]}
+    request = urllib.request.Request(os.environ["WEIR_URL"] + path, data, headers)
+    return urllib.request.urlopen(request, timeout=60)
+
+def confirm(order):
+    data = order["data"].encode() if "data" in order else base64.b64decode(order["data_base64"])
+    ask("/events/confirmed?parent=" + order["id"], data)
+
+def save(cursor):  # by renaming, so that a crash never leaves half a cursor
+    new = CURSOR.with_suffix(".new")
+    new.write_text(cursor)
+    new.replace(CURSOR)
+
+while True:
+    try:
+        start = CURSOR.read_text() if CURSOR.exists() else "beginning"
+        path = "/events?namespace=/orders/**&follow&cursors&on-gone=continue&from="
+        for line in ask(path + start):
+            event = json.loads(line)
+            if "id" in event:
+                confirm(event)
+            elif event["mark"] == "gone":
+                print("orders were removed before they were confirmed:", event["names"])
+            save(event["cursor"])
+    except (OSError, ValueError, http.client.HTTPException) as error:
+        print(error)
+    time.sleep(1)
+"""
 
 
 def recipe(language, server):
@@ -77,7 +113,7 @@ def the_worker_confirms_orders_behind_nginx(folder):
     port = free_port()
     start_nginx(folder, recipe("nginx", server), port)
     env = {"WEIR_URL": f"http://127.0.0.1:{port}", "WEIR_TOKEN": token}
-    worker = Process(["python3", "-u", "-c", recipe("python", server)], env=env, cwd=folder)
+    worker = Process(["python3", "-u", "-c", WORKER], env=env, cwd=folder)
     worker.stdout.wait_line("HTTP Error 403")  # access is off, and nginx lets strangers in
     order = server.produce("/orders/1", "eggs")[0]
     server.weir("access", "on")
@@ -93,7 +129,7 @@ def the_worker_repeats_at_most_one_order_when_the_node_is_killed(folder):
     orders = server.produce_lines("/orders/1", map(str, range(250)))
     tail = server.weir_start("consume", "-n", "/confirmed", "-t", "--output", "json")
     env = {"WEIR_URL": f"http://127.0.0.1:{server.port}", "WEIR_TOKEN": token.strip()}
-    Process(["python3", "-c", recipe("python", server)], env=env, cwd=folder)
+    Process(["python3", "-c", WORKER], env=env, cwd=folder)
     tail.stdout.wait_count(30, 30)
     server.kill()
     server.start()

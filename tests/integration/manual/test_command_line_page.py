@@ -66,6 +66,7 @@ def the_page_on_scripts_names_the_real_fields(folder):
     server = Server(folder)
     with Section("scripts.md", "JSON output", folder, {3000: server.port}) as page:
         page.run_examples()
+        page.run("weir produce -n /orders/7 -d paid && weir backup saved")
         generation = json.loads(page.run("weir backup --list saved --output json"))
         cluster = json.loads(page.run("weir cluster status --output json"))
         page.run("weir subscriptions create mail -n /jobs")
@@ -74,6 +75,7 @@ def the_page_on_scripts_names_the_real_fields(folder):
         expect_equal(documented_fields("retention set"), set(json.loads(page.run(preview))))
     expect_equal(documented_fields("subscriptions show") - set(subscription), set())
     expect_equal(documented_fields("backup --list"), set(generation))
+    expect_equal(generation["state"], "complete")
     expect_equal(documented_fields("cluster status") - {*cluster, *cluster["members"][0]}, set())
 
 
