@@ -349,8 +349,8 @@ struct parse {
 static int complain(const struct parse *parse, const char *what)
 {
     return reason_set(parse->reason, ERR_CORRUPT,
-                      "%s/identity, line %u: %s: restore the file from a backup", parse->dir->path,
-                      parse->line, what);
+                      "%s/identity, line %u: %s: take it from a copy of the directory",
+                      parse->dir->path, parse->line, what);
 }
 
 static bool parse_number(const char *text, uint64_t max, uint64_t *number_out)
@@ -553,7 +553,7 @@ static int check_fresh(const struct data_dir *dir, struct reason *reason)
         return result ? result : IDENTITY_FRESH;
     }
     return reason_set(reason, ERR_CORRUPT,
-                      "%s/identity is missing, but %s exists: restore the file from a backup",
+                      "%s/identity is missing, but %s exists: take it from a copy of the directory",
                       dir->path, dir->log_path);
 }
 
@@ -572,7 +572,8 @@ int identity_read(struct data_dir *dir, struct identity *identity_out, struct re
     }
     if ((size_t)length > FILE_BYTES_MAX) {
         return reason_set(reason, ERR_CORRUPT,
-                          "%s/identity is too long: restore the file from a backup", dir->path);
+                          "%s/identity is too long: take it from a copy of the directory",
+                          dir->path);
     }
     int result = parse_identity(dir, text, (size_t)length, identity_out, reason);
     return result ? result : check_log(dir, reason);
