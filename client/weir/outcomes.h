@@ -68,7 +68,7 @@ struct weir_reason {
     char text[256];
 };
 
-// The version of the library, such as "1.3.0".
+// The version of the library, such as "2.0.0".
 WEIR_API const char *weir_version(void);
 
 #ifdef __cplusplus

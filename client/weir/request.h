@@ -151,7 +151,7 @@ enum weir_result_kind {
 };
 
 struct weir_node_status {
-    struct weir_bytes version; // "1.3.0"
+    struct weir_bytes version; // "2.0.0"
     uint64_t uptime_ms;
     struct weir_bytes cluster_name;
     const char *cluster; // uuid

@@ -4,7 +4,7 @@ defmodule Weir.MixProject do
   def project do
     [
       app: :weir,
-      version: "1.3.0",
+      version: "2.0.0",
       elixir: "~> 1.14",
       description: "A client for weir, a clustered event stream server"
     ]

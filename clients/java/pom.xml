@@ -4,7 +4,7 @@
 
   <groupId>weir</groupId>
   <artifactId>weir-client</artifactId>
-  <version>1.3.0</version>
+  <version>2.0.0</version>
   <description>The Java client of weir, a clustered event stream server</description>
 
   <properties>
