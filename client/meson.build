@@ -66,7 +66,8 @@ blocking_library = static_library(
   gnu_symbol_visibility: 'hidden',
 )
 
-# libweir: only what weir.h and its parts declare is visible. The soname changes when programs must be built anew.
+# libweir: only what weir.h and its parts declare is visible. The soname changes when programs must be built anew,
+# not with the major version. weir_new_v2 keeps new programs from running with an older library.
 weir_shared = shared_library(
   'weir',
   objects: [

@@ -109,8 +109,8 @@ static int take_options(struct weir *weir, const struct weir_options *options,
                              (uint32_t)count, options->begins_with_first, seed, reason);
 }
 
-int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **weir_out,
-             struct weir_reason *reason)
+int weir_new_v2(const struct weir_options *options, int64_t now_ns, struct weir **weir_out,
+                struct weir_reason *reason)
 {
     struct weir_options read = {0};
     struct reason why = {0};
@@ -139,6 +139,14 @@ int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **w
     }
     *weir_out = weir;
     return 0;
+}
+
+#undef weir_new
+
+int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **weir_out,
+             struct weir_reason *reason)
+{
+    return weir_new_v2(options, now_ns, weir_out, reason);
 }
 
 static void connection_free(struct connection *connection)

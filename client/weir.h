@@ -37,7 +37,8 @@
 // Compatibility: structs that you fill in begin with their size; leave the other members zero for
 // the defaults (C: `= {.size = sizeof options}`; C++: `weir_options options{}; options.size =
 // sizeof options;`). Structs that the library fills in are passed as pointers and may grow. Enums
-// may get more values: ignore notices of kinds you do not know.
+// may get more values: ignore notices of kinds you do not know. A program runs with this version of
+// the library and with later ones.
 #pragma once
 
 #include "weir/access.h"

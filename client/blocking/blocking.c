@@ -376,8 +376,8 @@ static int use_tls(struct weir *weir, const struct weir_options *options, struct
                            reason);
 }
 
-int weir_open(const struct weir_options *options, int64_t timeout_ms, struct weir **weir_out,
-              struct weir_reason *reason)
+int weir_open_v2(const struct weir_options *options, int64_t timeout_ms, struct weir **weir_out,
+                 struct weir_reason *reason)
 {
     struct weir *weir;
     struct weir_options seeded = {.size = sizeof seeded};
@@ -415,6 +415,14 @@ int weir_open(const struct weir_options *options, int64_t timeout_ms, struct wei
     }
     *weir_out = weir;
     return 0;
+}
+
+#undef weir_open
+
+int weir_open(const struct weir_options *options, int64_t timeout_ms, struct weir **weir_out,
+              struct weir_reason *reason)
+{
+    return weir_open_v2(options, timeout_ms, weir_out, reason);
 }
 
 // Acknowledgements go out although there are notices still: a program may take its time with each.

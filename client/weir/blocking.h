@@ -25,6 +25,11 @@ extern "C" {
 WEIR_API int weir_open(const struct weir_options *options, int64_t timeout_ms,
                        struct weir **weir_out, struct weir_reason *reason) WEIR_MUST_CHECK;
 
+// The same function under another name, for the same reason as weir_new_v2.
+WEIR_API int weir_open_v2(const struct weir_options *options, int64_t timeout_ms,
+                          struct weir **weir_out, struct weir_reason *reason) WEIR_MUST_CHECK;
+#define weir_open weir_open_v2
+
 // Sends, receives and connects as needed until there is a notice. WEIR_LATE, WEIR_WOKEN, or the
 // errors of weir_next.
 WEIR_API int weir_wait_next(struct weir *weir, int64_t timeout_ms,

@@ -99,6 +99,12 @@ struct weir_options {
 WEIR_API int weir_new(const struct weir_options *options, int64_t now_ns, struct weir **weir_out,
                       struct weir_reason *reason) WEIR_MUST_CHECK;
 
+// The same function under a name that libraries before 2.0.0 lack. Their structs and their buffer
+// for a token are shorter than this header says, so the loader must end a program that meets one.
+WEIR_API int weir_new_v2(const struct weir_options *options, int64_t now_ns, struct weir **weir_out,
+                         struct weir_reason *reason) WEIR_MUST_CHECK;
+#define weir_new weir_new_v2
+
 enum { WEIR_TOKEN_TEXT_SIZE = 16384 }; // a JWT may have 15,000 characters
 
 // Writes the program's current token ("weir_..." or a JWT) as a C string, for example from a file.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Programs that were built with the libweir of the last release: with it and with today's."""
+"""Programs that were built with the libweir of the last release, and with today's, at both."""
 
 import glob
 import os
@@ -12,6 +12,19 @@ from harness.weir_test import slow_test
 
 COUNT = 500
 LIBRARY = os.path.join(BUILD, "client")
+NEW_PROGRAM = """
+#include <weir.h>
+int main(int count, const char **words)
+{
+    struct weir *weir;
+    struct weir_options options = {
+        .size = sizeof options, .addresses = words + 1, .addresses_count = count - 1};
+    if (FUNCTION(&options, 30000, &weir, NULL) != 0) {
+        return 1;
+    }
+    weir_free(weir);
+}
+"""
 
 
 def run(program, *arguments, env, stdin=""):
@@ -61,6 +74,24 @@ def programs_work_with_the_new_library(folder):
     )  # fmt: skip
     expect(f" {LIBRARY}/libweir.so.0 " in loaded.stdout, "another library", loaded.stdout)
     check_programs(folder, programs, env)
+
+
+@slow_test
+def a_new_program_does_not_run_with_the_old_library(folder):
+    """It would read and write beyond that library's structs and buffers."""
+    old_library = os.path.join(Programs().build, "client")
+    source, program = os.path.join(folder, "new.c"), os.path.join(folder, "new")
+    server = Server(folder)
+    for function in "weir_new", "weir_open":
+        with open(source, "w", encoding="utf-8") as file:
+            file.write(NEW_PROGRAM.replace("FUNCTION", function))
+        command = ["cc", "-I", os.path.join(ROOT, "client"), source, "-L", LIBRARY, "-lweir"]
+        subprocess.run([*command, "-o", program], timeout=60, check=True)
+        address = f"127.0.0.1:{server.port}"
+        run(program, address, env={"LD_LIBRARY_PATH": LIBRARY})
+        process = Process([program, address], env={"LD_LIBRARY_PATH": old_library})
+        expect_equal(process.wait(30), 127, f"exit of {function} with the old library")
+        process.stderr.wait_line(f"undefined symbol: {function}_v2")
 
 
 # --- the header ----------------------------------------------------------------------------------
