@@ -2,7 +2,8 @@
 """A cluster of the last release is upgraded as docs/upgrading.md says, while its clients all work.
 
 Access is on, and the clients have only the rights that they need. The workers, the link and the
-projection stay old until all nodes are upgraded. Before that, all nodes go back once.
+projection stay old until all nodes are upgraded. Before that, all nodes go back once. The features
+of the new format are refused until the cluster takes it, and then work beside the load.
 """
 
 import concurrent.futures
@@ -19,6 +20,8 @@ from typing import Any
 from unittest import mock
 
 from harness.cluster import Cluster, Member, secret_env
+from harness.logins import Provider
+from harness.mqtt import Connection, Mqtt, persistent
 from harness.released import Programs
 from harness.weir_test import (
     CLI,
@@ -38,12 +41,13 @@ from upgrade_load import PATIENCE, Producer, check_copies, expect_same, hosts_of
 
 Event = dict[str, Any]
 
-NEWEST_FORMAT = 5
+RELEASED_FORMAT, NEWEST_FORMAT = 4, 5
 ADMIN_TOKEN = "weir_" + "A" * 43
 INPUT = ("-n", "/in/**")
 PACE = 10
 TIMEOUT = ("--timeout", f"{PATIENCE}s")
 HOPELESS = "/in/hopeless"
+LOCAL_KEY = ("produce", "-n", "/in/local", "-d", "1", "--key", "scan-1", "--local")
 
 # Arguments: the journal and the worker's name. Every tenth job fails at its first attempt.
 JOB = f"""
@@ -155,7 +159,7 @@ class Installation:
         self.addresses = [hosts_of(cluster[number] for number in order) for order in orders]
 
         node, link = cluster[1], ("--link", "site")
-        writer = add_token(node, weir, "writer", "--produce", "/in/**")
+        self.writer = writer = add_token(node, weir, "writer", "--produce", "/in/**")
         self.reader = add_token(node, weir, "reader", "--consume", "/in/**")
         self.link_tokens = (
             add_token(node, weir, "link", *link, "--consume", "/in/**", "--produce", "/site/**"),
@@ -178,6 +182,12 @@ class Installation:
 
     def start(self, weir: str, first: int, token: str, *arguments: str) -> Process:
         return Process([weir, "-H", self.addresses[first], "--token-file", token, *arguments])
+
+    def start_new_producer(self) -> None:
+        """It has one address, so that it repeats a line there for as long as the node is away."""
+        hosts, options = hosts_of([self.cluster[2]]), ("--token-file", self.writer)
+        self.new_producer = Producer(CLI, hosts, "/in/plain/new", *options, pace=PACE)
+        self.new_producer.wait_for_progress()
 
     def start_followers(self, weir: str, age: str) -> None:
         work = ("exec", "--subscription", "jobs", *INPUT, "--group-key", "namespace")
@@ -272,7 +282,8 @@ class Installation:
 
     def finish(self) -> None:
         """Ends the producers, and waits until the followers have caught up."""
-        for producer in (self.keyed, *self.producers, self.site_producer):
+        self.new_producer.wait_for_progress()
+        for producer in (self.keyed, *self.producers, self.new_producer, self.site_producer):
             producer.finish()
         self.cluster.wait_equal(PATIENCE)
         self.wait_for_followers()
@@ -300,6 +311,61 @@ def restart_as(installation: Installation, node: Member, program: str) -> None:
 def upgrade_format(*nodes: Member) -> None:
     nodes[0].weir("cluster", "upgrade", "--yes", seconds=PATIENCE)
     expect_equal({node.cluster_status()["format"] for node in nodes}, {NEWEST_FORMAT}, "formats")
+
+
+def expect_versions(cluster: Cluster, program: str) -> None:
+    """Each node sees all members with the version of this program, and has the released format."""
+    version = run_weir("--version", program=program).stdout.split()[1]
+    for node in cluster.nodes.values():
+        status = node.cluster_status()
+        versions = [member["version"] for member in status["members"]]
+        expect_equal(versions, [f"weir {version}"] * len(cluster.nodes), "the members' versions")
+        expect_equal(status["format"], RELEASED_FORMAT, "the format")
+
+
+def expect_new_features_refused(node: Member, provider: Provider) -> None:
+    with Connection(node.port) as device:
+        reasons = [device.connect(password=ADMIN_TOKEN).reason]
+    for command in LOCAL_KEY, ("access", "trust", "company", *provider.trust_options):
+        reasons.append(node.weir(*command, status=1).stderr)
+    expect(all("weir cluster upgrade" in reason for reason in reasons), "no remedy", reasons)
+
+
+def wait_for_events(cluster: Cluster, namespace: str) -> None:
+    for node in cluster.nodes.values():
+        wait_until(lambda node=node: node.events("-n", namespace), namespace, PATIENCE)
+
+
+def begin_with_new_features(cluster: Cluster, provider: Provider) -> None:
+    """Node 2 stores a local key, a login's rule, a device's session and its retained value."""
+    node = cluster[2]
+    node.weir(*LOCAL_KEY)
+    node.weir("access", "trust", "company", *provider.trust_options, seconds=PATIENCE)
+    rights = ("--produce", "/in/{name}", "--read", "/in/{name}", "--read", "/commands/{name}")
+    node.weir("access", "add", "devices", "--from", "company", "--anyone", *rights)
+    with persistent(node.port, "door", password=provider.token("door")) as device:
+        device.subscribe("commands/door")
+        device.publish("in/door", "7", qos=2, retain=True)
+        device.disconnect()
+    node.produce("/commands/door", "open")
+    wait_for_events(cluster, "/commands/door")
+
+
+def check_new_features(cluster: Cluster, provider: Provider) -> None:
+    """They hold at every node."""
+    jwt = provider.token("door")
+    [stored] = cluster[2].events("-n", "/in/local")
+    for node in cluster.nodes.values():
+        [answer] = node.weir(*LOCAL_KEY, "-o", "json").json_lines()
+        expect(answer["repeated"] and answer["id"] == stored["id"], "not a repeat", answer)
+        read = node.weir("consume", "-n", "/in/door", "-o", "raw", env={"WEIR_TOKEN": jwt})
+        expect_equal(read.lines, ["7"], "the device's messages")
+        with Mqtt(node.port, password=jwt) as panel:
+            panel.subscribe("in/door")
+            value = panel.receive()
+            expect_equal((value.payload, value.retain), (b"7", True), "the retained value")
+    with persistent(cluster[3].port, "door", password=jwt) as device:
+        expect_equal(device.receive().payload, b"open", "the command in the device's session")
 
 
 def fire_timer(node: Member) -> str:
@@ -349,7 +415,7 @@ def check_projection(installation: Installation, events: list[Event]) -> None:
 def check_events(installation: Installation, events: list[Event]) -> None:
     node, site = installation.cluster[1], installation.site
     installation.cluster.check_same_events()
-    for producer in (installation.keyed, *installation.producers):
+    for producer in (installation.keyed, *installation.producers, installation.new_producer):
         producer.check(node)
     installation.site_producer.check(site)
     tailed = installation.tailed_events()
@@ -361,7 +427,7 @@ def check_events(installation: Installation, events: list[Event]) -> None:
         expect_in_order(original_ids(target, pattern), originals, f"the copies of {pattern}")
 
 
-def upgrade_and_check(installation: Installation, old: Programs) -> None:
+def upgrade_and_check(installation: Installation, old: Programs, provider: Provider) -> None:
     cluster, site = installation.cluster, installation.site
     backup = os.path.join(cluster.folder, "backup")
     installation.wait_for_progress()
@@ -370,12 +436,18 @@ def upgrade_and_check(installation: Installation, old: Programs) -> None:
     for program in (SERVER, old.server):
         for node in cluster.nodes.values():
             restart_as(installation, node, program)
+        expect_versions(cluster, program)
+        if program == SERVER:
+            expect_new_features_refused(cluster[1], provider)
     for number in (1, 2):
         restart_as(installation, cluster[number], SERVER)
     saved = installation.jobs("done")
     restart_as(installation, cluster[3], SERVER)
+    installation.start_new_producer()
     upgrade_format(*cluster.nodes.values())
-    installation.wait_for_progress()
+    begin_with_new_features(cluster, provider)
+    restart_as(installation, cluster[2], SERVER)
+    check_new_features(cluster, provider)
 
     installation.stop_followers()
     installation.wait_for_producers()
@@ -408,6 +480,7 @@ def clients_work_while_nodes_and_followers_are_upgraded(folder: str) -> None:
     with (
         mock.patch.dict(ENVIRONMENT, WEIR_TOKEN=ADMIN_TOKEN),
         Cluster(folder, 3, start=False, env=env) as cluster,
+        Provider(folder) as provider,
     ):
         nodes = [*cluster.nodes.values(), site]
         for node in nodes:
@@ -417,7 +490,7 @@ def clients_work_while_nodes_and_followers_are_upgraded(folder: str) -> None:
             wait_until_ready(node)
         installation = Installation(cluster, site, old.weir)
         try:
-            upgrade_and_check(installation, old)
+            upgrade_and_check(installation, old, provider)
         finally:
             installation.keyed.finishing.set()
         for node in nodes:

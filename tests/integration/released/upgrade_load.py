@@ -1,6 +1,7 @@
 """A producer and checks for the tests that upgrade a cluster under load."""
 
 import contextlib
+import re
 import subprocess
 import threading
 from collections import Counter
@@ -55,12 +56,16 @@ class Producer:
         expect(status == 0, f"the producer of {self.namespace} exited with {status}")
 
     def check(self, node: Server) -> None:
-        """Each acknowledged id has its line. Only a plain producer may store a line twice."""
+        """Each acknowledged id has its line, and no more are doubled than the command says."""
         events = node.events("-n", self.namespace)
         stored = {event["id"]: int(event["data"]) for event in events}
         lines = list(range(1, self.sent + 1))
         found = [stored.get(line.split()[0]) for line in self.process.stdout.lines()]
         expect_equal(found, lines, f"acknowledged lines of {self.namespace}")
+        said = re.findall(r"(\d+) events? \w+ sent again, and may be", self.process.stderr.text())
+        doubled = len(events) - self.sent
+        expect(doubled <= sum(map(int, said)), f"{doubled} lines of {self.namespace} are doubled")
+        print(f"# {self.namespace}: {self.sent} lines, {doubled} doubled")
         if self.is_numbered:
             expect_equal([event["number"] for event in events], lines, "numbers")
             expect_equal(list(stored.values()), lines, "order of the numbered lines")
