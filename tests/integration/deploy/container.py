@@ -10,6 +10,8 @@ from typing import Any
 from debian_packages import call
 from harness.weir_test import BUILD, ENVIRONMENT, expect_all_passed
 
+# An address of the test's own network. To the node, its clients are outside the container.
+OUTSIDE = "192.0.2.1"
 # The root, pairs of a source and its place in the root, "--", and the command.
 MOUNT = """
 root=$1
@@ -45,7 +47,7 @@ def check_image(archive: str, bundle: Path) -> None:
     """Runs the tests of the image, and the clusters of Compose and Kubernetes in it."""
     unpack(archive, bundle)
     alone = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    alone += ["sh", "-c", 'ip link set lo up && "$@"', "sh"]
+    alone += ["sh", "-c", f'ip link set lo up && ip address add {OUTSIDE}/32 dev lo && "$@"', "sh"]
     for prefix, name, speed in (
         (alone, "image_checks.py", "quick"),
         ([], "test_manifests.py", "slow"),

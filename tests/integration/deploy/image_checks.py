@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The image of a release: its settings, licences, health check and connectors.
+"""The image of a release: its settings, licences, health check, MQTT, logins and connectors.
 
 test_release.py runs this file through container.check_image, in a network with only loopback.
 """
@@ -8,12 +8,15 @@ import os
 import re
 import signal
 import socket
+import subprocess
 from pathlib import Path
 
 import yaml
-from container import Image
+from container import OUTSIDE, Image
 from debian_packages import call
+from device_checks import ADMIN_TOKEN, check_login, mosquitto
 from harness.certificates import Authority
+from harness.logins import Provider
 from harness.s3_server import S3Server
 from harness.webhook_server import Webhook
 from harness.weir_test import (
@@ -28,7 +31,7 @@ from harness.weir_test import (
 
 AUTHORITIES = "/etc/ssl/certs/ca-certificates.crt"
 PATIENCE = 60
-TOKEN = "weir_" + "A" * 43
+PORT = 3000
 
 
 class Container:
@@ -105,10 +108,10 @@ def the_health_check_follows_the_settings_of_the_node(folder: str) -> None:
         {"WEIR_PORT": "4000"},
         {"WEIR_PORT": "tcp://127.0.0.9:3000"},  # from a Service called weir
         {"WEIR_HTTP": "off", "WEIR_HOST": "127.0.0.1:1"},
-        {"WEIR_ADMIN_TOKEN": TOKEN},
+        {"WEIR_ADMIN_TOKEN": ADMIN_TOKEN},
         tls,
         waiting,
-        {**waiting, "WEIR_ADMIN_TOKEN": TOKEN},
+        {**waiting, "WEIR_ADMIN_TOKEN": ADMIN_TOKEN},
     )):  # fmt: skip
         container = Container(f"{folder}/{number}", None, **env)
         for name, text in files.items():
@@ -116,6 +119,51 @@ def the_health_check_follows_the_settings_of_the_node(folder: str) -> None:
         node = container.start_node()
         expect(container.is_healthy(), "the node is not healthy", env)
         node.kill()
+
+
+@test
+def a_device_outside_needs_a_token_or_an_open_protocol(folder: str) -> None:
+    message = ("-t", "readings/7", "-m", "warm")
+    container = Container(folder)
+    node = container.start_node()
+    publish = ["mosquitto_pub", "-h", OUTSIDE, "-p", str(PORT), "-q", "1", *message]
+    refused = subprocess.run(publish, capture_output=True, text=True, timeout=PATIENCE, check=False)
+    expect(refused.returncode != 0 and "not authorised" in refused.stderr, "no refusal", refused)
+    node.kill()
+    container.env["WEIR_MQTT"] = "open"
+    container.start_node()
+    mosquitto("pub", PORT, *message, host=OUTSIDE)
+    expect_equal(container.run("weir", "consume", "--output", "raw"), "warm\n", "events")
+
+
+@test
+def the_session_and_the_retained_value_of_a_device_outlast_the_container(folder: str) -> None:
+    container = Container(folder, None, WEIR_ADMIN_TOKEN=ADMIN_TOKEN, WEIR_TOKEN=ADMIN_TOKEN)
+    node = container.start_node()
+    token = container.run("weir", "access", "add", "door", "--produce", "/state", "--read", "**")
+
+    def device(action: str, *arguments: str) -> str:
+        return mosquitto(action, PORT, "-u", "door", "-P", token.strip(), *arguments, host=OUTSIDE)
+
+    session = ("-c", "-i", "door", "-t", "commands/#")
+    device("sub", *session, "-E")
+    device("pub", "-r", "-t", "state", "-m", "shut")
+    container.run("weir", "produce", "-n", "/commands/door", "-d", "open")
+    node.kill()
+    container.start_node()
+    first = ("-C", "1", "-W", str(PATIENCE), "-v")
+    expect_equal(device("sub", *session, *first), "commands/door open\n", "the queued command")
+    expect_equal(device("sub", "-t", "state", *first), "state shut\n", "the retained value")
+
+
+@test
+def the_node_fetches_an_issuers_keys_with_the_authorities_of_the_image(folder: str) -> None:
+    container = Container(folder, None, WEIR_ADMIN_TOKEN=ADMIN_TOKEN, WEIR_TOKEN=ADMIN_TOKEN)
+    with Provider(f"{folder}/provider") as provider:
+        container.mounts[AUTHORITIES] = provider.authority.file
+        os.chmod(provider.authority.file, 0o644)
+        container.start_node()
+        check_login(lambda *words: container.run("weir", *words), PORT, provider)
 
 
 @test

@@ -8,6 +8,8 @@ import sys
 from pathlib import Path
 
 from debian_packages import call
+from device_checks import ADMIN_TOKEN, check_login
+from harness.logins import Provider
 from harness.pages import read_page
 from harness.webhook_server import Webhook
 from harness.weir_test import ROOT, Process, Server, expect, expect_equal, free_port
@@ -30,6 +32,8 @@ echo "max_memory_mb: 64" > "$root/weir.yaml"
 chroot "$root" "$bin/weir-server" --data-dir /data --config /weir.yaml &
 chroot "$root" "$bin/weir" produce --connect-timeout 60s --quiet -n /a -d apple
 chroot "$root" "$bin/weir" consume -n /a --output raw
+mosquitto_pub -h 127.0.0.1 -p 3000 -q 1 -t b -m pear
+chroot "$root" "$bin/weir" consume -n /b --output raw
 kill $!
 wait $!
 """
@@ -103,8 +107,25 @@ def check_old_system(release: str, root: Path) -> Path:
     make_old_root(root, X86)
     top = unpack_tarball(release, X86, root)
     output = call(*ALONE, "sh", "-euc", USE, "sh", root, f"/{top.name}/bin")
-    expect("apple" in output.splitlines(), "the event was not read", output)
+    expect({"apple", "pear"} <= set(output.splitlines()), "the events were not read", output)
     return top
+
+
+def check_logins(top: Path, folder: Path, root: Path = Path("/")) -> None:
+    """The tarball has no libcurl, so its server loads that of the system in `root`."""
+    inside = ("unshare", "--mount", "sh", "-euc", INSIDE, "sh", str(root))
+    env = {"WEIR_ADMIN_TOKEN": ADMIN_TOKEN}
+    node = Server(str(folder), start=False, env=env, prefix=() if root == Path("/") else inside)
+    node.program = f"/{top.relative_to(root)}/bin/weir-server"
+    node.data = f"/{folder.relative_to(root)}/data"
+
+    def weir(*words: str) -> str:
+        program = str(top / "bin/weir")
+        return node.weir(*words, program=program, env={"WEIR_TOKEN": ADMIN_TOKEN}).stdout
+
+    with Provider(str(folder)) as provider:
+        check_login(weir, node.start().port, provider, "--issuer-ca", provider.authority.file)
+    node.stop()
 
 
 def check_newer_libcurl(top: Path, folder: Path) -> None:
@@ -127,6 +148,7 @@ def check_newer_libcurl(top: Path, folder: Path) -> None:
             options = ("-n", "/in", "--to", hook.url, "--secret-file", "/secret", "--once")
             call(*weir, "connect", "crm", "-H", f"127.0.0.1:{node.port}", *options)
             expect_equal([request.event["data"] for request in hook.requests], [name], "webhooks")
+        check_logins(top, root / "logins" / name, root)
         for path in copies:
             os.remove(path)
     node.stop()

@@ -287,15 +287,21 @@ def clients_from_the_address_of_the_container_are_not_local(folder):
         def visit(host):
             return machine.run(f"curl -sS -w '%{{http_code}}' http://{host}:3000/namespaces").stdout
 
+        def publish(host):
+            return machine.run(f"mosquitto_pub -h {host} -p 3000 -q 1 -t a -m x", None).stderr
+
         node = machine.start(f"env {settings} weir-server --data-dir /var/lib/weir")
         node.stderr.wait_line("^ready: ")
         expect_equal(visit("127.0.0.1")[-3:], "200", "status over loopback")
         expect_equal(visit("a")[-3:], "403", "status from the own address")
         expect("http: open" in json.loads(visit("a")[:-3])["detail"], "no remedy")
+        expect_equal(publish("127.0.0.1"), "", "the errors of a device over loopback")
+        expect("not authorised" in publish("a"), "a device from the own address is let in")
         node.kill()
         node = machine.start("weir-server --data-dir /var/lib/weir --listen '*'")
         node.stderr.wait_line("^ready: ")
         expect_equal(visit("a")[-3:], "200", "status without the setting")
+        expect_equal(publish("a"), "", "the errors of a device without the setting")
 
 
 if __name__ == "__main__":

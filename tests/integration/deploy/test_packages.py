@@ -53,6 +53,8 @@ mkdir /var/lib/weir # as systemd does
 serve
 echo apple | weir produce -n /fruit --lines -
 test "$(weir consume -n /fruit --output raw)" = apple
+mosquitto_pub -h 127.0.0.1 -p 3000 -q 1 -t readings/7 -m warm
+test "$(weir consume -n /readings/7 --output raw)" = warm
 sh -c "$HEALTH" # of deploy/Containerfile
 stop
 if sh -c "$HEALTH"; then exit 1; fi
@@ -85,7 +87,12 @@ test -f /lib/systemd/system/weir-project@.service
 test -f /lib/systemd/system/weir-connect@.service
 test -x /usr/share/weir/run-connector
 test -x /usr/share/weir/run-link
-dpkg-query -W -f '${Depends}' weir | grep -qw ca-certificates
+for package in weir weir-server libweir-server0; do # they load libcurl when they need it
+    dpkg-query -W -f '${Depends}' $package | grep -w ca-certificates | grep -qw libcurl4
+done
+# The packages of programs that use libweir depend on at least this version of it.
+version=$(dpkg-query -W -f '${Version}' libweir0)
+test "$(dpkg-query --control-show libweir0 shlibs)" = "libweir 0 libweir0 (>= $version)"
 
 dpkg --purge weir-server weir libweir-dev libweir-json0 libweir0 libweir-server-dev libweir-server0
 test -z "$(ls -d /etc/weir /usr/bin/weir* /etc/systemd/system/weir-server@* 2>/dev/null)"

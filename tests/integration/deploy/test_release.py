@@ -238,6 +238,7 @@ def a_release_is_reproducible_and_its_programs_run_once_installed(folder):
     check_spdx(only_file(first, "*-aarch64.spdx.json"), arm_top, ARM, has_libfyaml=False)
     top = str(release_systems.check_old_system(first, Path(folder, "x86")))
     check_spdx(only_file(first, f"{os.path.basename(top)}.spdx.json"), top, X86)
+    release_systems.check_logins(Path(top), Path(folder, "logins"))
     release_systems.check_newer_libcurl(Path(top), Path(folder))
     release_systems.check_library_path(Path(top), Path(folder, "own library"))
     release_systems.check_units(first, Path(folder, "view"))
