@@ -29,4 +29,4 @@ def format_range(lines: list[Line], package: str, column: str) -> str:
         return ""
     figures = sorted((line[column] for line in found), key=float)
     ends = dict.fromkeys((figures[0], figures[-1]))
-    return " to ".join(f"**{end}**" if float(end) < 1 else end for end in ends)
+    return "\N{EN DASH}".join(f"**{end}**" if float(end) < 1 else end for end in ends)

@@ -1,14 +1,21 @@
 #!/usr/bin/env python3
 """The page of measurements: each ratio follows from its printed figures, only losses are bold, and
 no commit is named. A package's range covers all its runs, which must be from two days. The README's
-headline has the page's figures."""
+headline has the page's figures. Each script finds exactly one place for its figures."""
 
 import csv
+import os
 import re
+import sys
 
 import tidy
 
+sys.path.append(os.path.join(tidy.ROOT, "tests", "bench"))
+
+import page_figures
+
 PAGE, RECORD, README = "docs/performance.md", "docs/performance.tsv", "README.md"
+SCRIPTS = "summary", "packages", "mqtt"
 
 FIGURE = r"(\d[\d,.]*)"
 RATIO = r" \((\*\*)?([\d.]+)(?:\*\*)?\)"
@@ -90,15 +97,23 @@ def check(root: str) -> list[str]:
         for cell in row[1:]
         if count_right_ratios(head, row, cell) != len(re.findall(RATIO, cell))
     ]
+    found += [
+        f"{PAGE}: tests/bench/{script} must find exactly one pair of its markers"
+        for script in SCRIPTS
+        if len(page_figures.between_markers(script).findall(page)) != 1
+    ]
     for table in tables(page):
         found += check_ranges(root, table) if table[0][:2] == ["weir / other", "other"] else []
     rows = {row[0]: row for table in tables(page) for row in table}
     return found + check_headline(tidy.read(root, README), rows)
 
 
-def tree(more: str, bulk: str = "3.5") -> dict[str, str]:
+MARKERS = "".join(f"<!-- tests/bench/{script} -->\nfigures\n<!-- end -->\n" for script in SCRIPTS)
+
+
+def tree(more: str, bulk: str = "3.5", markers: str = MARKERS) -> dict[str, str]:
     return {
-        PAGE: "| Plain events | weir | Redis |\n|---|---|---|\n"
+        PAGE: f"{markers}| Plain events | weir | Redis |\n|---|---|---|\n"
         "| bulk writes [events/s] | 3,500,000 | 350,000 (10) |\n"
         f"| replay of these [events/s] | 20,000,000 | 4,000,000 (5.0) |\n{more}\n",
         README: f"weir stores {bulk} million events a second in bulk, and replays 20 million.\n"
@@ -125,12 +140,15 @@ BAD = [
     ("a range whose loss is not bold", ranges("0.6 to 1.2", (1, 0.6), (2, 1.2))),
     ("a commit", tree("This is commit 5a63a579.")),
     ("an old headline", tree("", bulk="3.9")),
+    ("a lost part", tree("", markers=MARKERS.replace("packages", "other"))),
+    ("a part without its end", tree("", markers=MARKERS.replace("<!-- end -->", "", 1))),
 ]
 GOOD = [
     ("costs on two file systems", tree("| a [ms] | 4 / 5 | 2 (**0.50**) / 10 (2.0) |")),
     ("a package's pair", tree(PACKAGES + "100 / 300 (**0.33**) |")),
     ("a range of two days", ranges("**0.6** to 1.2", (1, 1.2), (1, 0.9), (2, 0.6))),
     ("no figure after one day", ranges("", (1, 1.2))),
+    ("parts that are still empty", tree("", markers=MARKERS.replace("figures\n", ""))),
 ]
 
 if __name__ == "__main__":
