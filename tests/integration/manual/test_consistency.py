@@ -27,7 +27,8 @@ def run_links(cluster, words):
 def run_page(folder, page, stderr):
     """`stderr` is subprocess.STDOUT if the page shows the messages of its commands too."""
     found = examples(page)
-    expect(len(found) > 10, f"only {len(found)} examples")
+    prompts = re.findall(r"(?m)^ *\$ ", read_page(page))
+    expect(0 < len(found) == len(prompts), f"only {len(found)} of {len(prompts)} examples")
     script_environment = {**ENVIRONMENT, "PATH": os.path.dirname(CLI) + ":" + os.environ["PATH"]}
     with Cluster(folder, 3) as cluster:
         variables = ""
