@@ -8,10 +8,10 @@ import shutil
 from devices import meet, payloads, pending, receive_pending, retained, stored
 from harness.backups import run_restore
 from harness.cluster import Cluster, Member
-from harness.mqtt import Message, Mqtt, persistent
+from harness.mqtt import V311, Connection, Message, Mqtt, encode_connect, persistent
 from harness.weir_test import Server, expect, expect_equal, main, test, wait_until
 
-TAKEN_OVER = 0x8E
+UNAVAILABLE, TAKEN_OVER = 0x88, 0x8E
 DISCONNECTED = (AssertionError, EOFError, ConnectionError)  # with DISCONNECT, or without
 
 
@@ -263,6 +263,20 @@ def devices_roam_through_five_members_in_two_sites(folder):
         for device in devices:
             device.catch_up()
             expect_equal(device.received, sent, f"the commands of device {device.name}")
+
+
+@test
+def a_starting_node_gives_a_device_of_311_no_refusal_that_it_could_take_as_final(folder):
+    with Cluster(folder, 2, "--start-wait=5m") as cluster:
+        cluster.proxy.part([1], [2])
+        node = cluster[2].restart()
+        old = Connection(node.port, V311)
+        old.send(encode_connect("old", V311, clean=False))
+        expect_equal(old.wait_closed(), None, "the answer in 3.1.1")
+        node.process.stderr.wait_line('client "old": this node has just started')
+        with Connection(node.port) as new:
+            connack = new.connect("new", clean=False, session_expiry=60)
+        expect(connack.code == UNAVAILABLE and "just started" in connack.reason, "MQTT 5", connack)
 
 
 if __name__ == "__main__":
