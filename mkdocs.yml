@@ -42,6 +42,7 @@ nav:
   - Write an application:
       - Getting started: start.md
       - Concepts: concepts.md
+      - Sites: sites.md
       - Jobs: jobs.md
       - Event sourcing: event-sourcing.md
       - Packages:

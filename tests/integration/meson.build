@@ -202,6 +202,7 @@ integration_tests = {
     'operations': 120,
     'recipes': 240,
     'site': 180,
+    'sites': 600,
     'start': 300,
     'wire': 30,
   },
