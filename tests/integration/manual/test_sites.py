@@ -15,10 +15,19 @@ import threading
 from pathlib import Path
 
 from harness.cluster import Cluster, secret_env
-from harness.pages import examples, read_page
+from harness.pages import examples, expect_printed, read_page
 from harness.pasting import SH_BLOCK, expect_shown, paste
-from harness.weir_test import CLI, Process, expect, expect_equal, main, slow_test, test
-from harness.weir_test import test_seed, wait_until
+from harness.weir_test import (
+    CLI,
+    Process,
+    expect,
+    expect_equal,
+    main,
+    slow_test,
+    test,
+    test_seed,
+    wait_until,
+)
 
 PAGE = read_page("sites.md")
 APPLICATION = "".join(SH_BLOCK.findall(PAGE.split("## The application\n")[1].split("\n## ")[0]))
@@ -155,10 +164,11 @@ class Store:
 
     def stock(self):
         address = f"file:{self.folder / self.name}.db?mode=ro"
-        with contextlib.suppress(sqlite3.OperationalError):
+        try:
             with contextlib.closing(sqlite3.connect(address, uri=True)) as database:
                 return dict(database.execute("SELECT * FROM stock"))
-        return {}
+        except sqlite3.OperationalError:  # the projection has not made its table yet
+            return {}
 
     def wait(self, condition, what):
         wait_until(condition, f"{self.name}: {what}", SECONDS)
@@ -190,13 +200,14 @@ class Store:
 
 def make_tokens(cluster):
     """Runs the page's commands for each store. Returns the tokens, also an administrator's."""
-    (add, _), (turn_on, _) = examples("sites.md")
+    (add, _), (turn_on, shown) = examples("sites.md")
     lines = [add.replace("north", name) for name in PORTS]
     lines += ["weir access add admin --admin > admin.token", turn_on]
     env = cluster[1].client_env({"PATH": PATH, "WEIR_SOCKET": f"{cluster[1].folder}/socket"})
     del env["WEIR_HOST"], env["WEIR_PORT"]
     shell = Process(["bash", "-e", "-c", "\n".join(lines)], env, cwd=cluster.folder)
     expect_equal(shell.wait(SECONDS), 0, "the exit status of the page's commands")
+    expect_printed(turn_on, shell.stdout.text().rstrip("\n"), shown)
     tokens = {path.stem: path.read_text().strip() for path in Path(cluster.folder).glob("*.token")}
     for node in cluster.running():
         admin = {**node.client_env(), "WEIR_TOKEN": tokens["admin"]}
