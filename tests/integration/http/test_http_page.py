@@ -16,7 +16,7 @@ WHERE = "localhost:3000"  # in the page
 
 # Confirms each order and then saves its cursor, so a crash repeats at most one order.
 WORKER = """
-import base64, http.client, json, os, pathlib, time, urllib.request
+import base64, json, os, pathlib, urllib.request
 
 CURSOR = pathlib.Path("confirmed.cursor")
 
@@ -34,20 +34,12 @@ def save(cursor):  # by renaming, so that a crash never leaves half a cursor
     new.write_text(cursor)
     new.replace(CURSOR)
 
-while True:
-    try:
-        start = CURSOR.read_text() if CURSOR.exists() else "beginning"
-        path = "/events?namespace=/orders/**&follow&cursors&on-gone=continue&from="
-        for line in ask(path + start):
-            event = json.loads(line)
-            if "id" in event:
-                confirm(event)
-            elif event["mark"] == "gone":
-                print("orders were removed before they were confirmed:", event["names"])
-            save(event["cursor"])
-    except (OSError, ValueError, http.client.HTTPException) as error:
-        print(error)
-    time.sleep(1)
+start = CURSOR.read_text() if CURSOR.exists() else "beginning"
+for line in ask("/events?namespace=/orders/**&follow&cursors&from=" + start):
+    event = json.loads(line)
+    if "id" in event:
+        confirm(event)
+    save(event["cursor"])
 """
 
 
@@ -113,10 +105,11 @@ def the_worker_confirms_orders_behind_nginx(folder):
     port = free_port()
     start_nginx(folder, recipe("nginx", server), port)
     env = {"WEIR_URL": f"http://127.0.0.1:{port}", "WEIR_TOKEN": token}
-    worker = Process(["python3", "-u", "-c", WORKER], env=env, cwd=folder)
-    worker.stdout.wait_line("HTTP Error 403")  # access is off, and nginx lets strangers in
+    refused = Process(["python3", "-c", WORKER], env=env, cwd=folder)
+    refused.stderr.wait_line("HTTP Error 403")  # access is off, and nginx lets strangers in
     order = server.produce("/orders/1", "eggs")[0]
     server.weir("access", "on")
+    Process(["python3", "-c", WORKER], env=env, cwd=folder)
     follow = ("consume", "-n", "/confirmed", "-t", "-l", "1", "--output", "json")
     confirmed = run_weir("--socket", server.data + "/socket", *follow).json_lines()[0]
     expect_equal((confirmed["parent"], confirmed["data"]), (order, "eggs"), "confirmation")
@@ -129,10 +122,12 @@ def the_worker_repeats_at_most_one_order_when_the_node_is_killed(folder):
     orders = server.produce_lines("/orders/1", map(str, range(250)))
     tail = server.weir_start("consume", "-n", "/confirmed", "-t", "--output", "json")
     env = {"WEIR_URL": f"http://127.0.0.1:{server.port}", "WEIR_TOKEN": token.strip()}
-    Process(["python3", "-c", WORKER], env=env, cwd=folder)
+    worker = Process(["python3", "-c", WORKER], env=env, cwd=folder)
     tail.stdout.wait_count(30, 30)
     server.kill()
+    worker.wait()
     server.start()
+    Process(["python3", "-c", WORKER], env=env, cwd=folder)
     orders += server.produce("/orders/1", "after the crash")
     tail.stdout.wait_line("after the crash", 60)
     confirmed = [event["parent"] for event in server.events("-n", "/confirmed")]
