@@ -631,7 +631,8 @@ paths:
       summary: Cancel a timer
       description: >-
         Needs a majority, and the right to produce to the timer's namespace. It can be repeated
-        safely: a cancelled timer is remembered until ten minutes after its due time.
+        safely: a cancelled timer is remembered until ten minutes after its due time. After 503 a
+        waiting timer still fires, and after 520 it may.
       parameters:
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"

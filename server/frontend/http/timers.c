@@ -9,6 +9,7 @@
 
 #include "proto/model/numbered/step.h"
 #include "proto/model/numbered/timer.h"
+#include "proto/model/requests/error_text.h"
 #include "proto/text/event_text.h"
 #include "server/frontend/http/answer.h"
 #include "server/frontend/http/media.h"
@@ -246,6 +247,22 @@ static void answer_cancel(struct http *http, bool is_cancelled)
     http_answer(http, 200, "application/json", bytes_of_text(body));
 }
 
+// The texts of the leader and the router speak of events that are stored, and not of a cancel.
+static void refuse_cancel(struct http *http, enum wire_error code, struct bytes cause)
+{
+    struct reason given, text;
+    reason_set(&given, 0, "%.*s", (int)cause.length, (const char *)cause.data);
+    if (code == WIRE_UNKNOWN_OUTCOME) {
+        reason_set(&text, 0,
+                   "the timer may or may not be cancelled, so it may still fire: cancel it again "
+                   "to find out");
+    } else {
+        reason_set(&text, 0, "the cancel has failed, so a waiting timer will still fire: %s",
+                   error_text_without_outcome(given.text));
+    }
+    http_answer_error(http, code, bytes_of_text(text.text));
+}
+
 void http_timer_cancel_take(struct http *http, struct session_item *item)
 {
     const struct reply *reply = &item->head;
@@ -261,8 +278,10 @@ void http_timer_cancel_take(struct http *http, struct session_item *item)
     } else if (reply->error.code == WIRE_REFUSED) { // by a read-only node
         http_answer_problem(http, &HTTP_REFUSED, "%.*s", (int)reply->error.text.length,
                             (const char *)reply->error.text.data);
-    } else if (reply->error.code != WIRE_NOT_FOUND) {
+    } else if (reply->error.code == WIRE_DENIED) {
         http_answer_error(http, reply->error.code, reply->error.text);
+    } else if (reply->error.code != WIRE_NOT_FOUND) {
+        refuse_cancel(http, reply->error.code, reply->error.text);
     } else if (timers->has_passed_barrier) {
         answer_cancel(http, false);
     } else {
