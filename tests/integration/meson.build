@@ -164,7 +164,10 @@ integration_tests = {
   },
   'http': {
     'console': 300,
+    'console_changes': 300,
     'console_queues': 300,
+    'console_rights': 300,
+    'console_views': 300,
     'http_bad_days': 180,
     'http_bodies': 120,
     'http_clients': 180,

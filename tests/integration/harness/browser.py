@@ -136,10 +136,16 @@ class Browser:
         self.evaluate("document.activeElement.select()")
         self.call("Input.insertText", text=text)
 
-    def press(self, key):
+    def press(self, key, repeats=0):
+        """With repeats, the key is held for that many of the keyboard's repetitions."""
         details = {"key": key, "windowsVirtualKeyCode": KEY_CODES.get(key, 0)}
         text = "\r" if key == "Enter" else key if len(key) == 1 else ""
         self.call("Input.dispatchKeyEvent", type="keyDown", text=text, **details)
+        for _ in range(repeats):
+            self.evaluate("new Promise(requestAnimationFrame)")
+            self.call(
+                "Input.dispatchKeyEvent", type="keyDown", text=text, autoRepeat=True, **details
+            )
         self.call("Input.dispatchKeyEvent", type="keyUp", **details)
 
 

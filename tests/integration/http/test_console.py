@@ -7,17 +7,13 @@ import os
 from harness.balancer import BAD_GATEWAY, LOST_ANSWER, PASS, Balancer, Fate, refusal
 from harness.browser import Browser
 from harness.cluster import Cluster, secret_env
+from harness.console import administer, confirm, enter
 from harness.http_requests import ask, post
 from harness.resp_client import Resp
-from harness.weir_test import Server, expect, expect_equal, main, run_weir, slow_test, test
-from harness.weir_test import wait_until
+from harness.weir_test import Server, expect, expect_equal, main, slow_test, test, wait_until
 
 MARKUP = '<img src="x" onerror="document.title=1"><b>bold</b>'
 LINES = {"Content-Type": "application/x-ndjson"}
-
-
-def administer(server, *words):
-    return run_weir("--socket", os.path.join(server.data, "socket"), *words).stdout.strip()
 
 
 def fill_namespaces(server, names):
@@ -117,27 +113,26 @@ def visit_subscriptions(browser, node):
     browser.click("td a", "mail")
     browser.wait_for(".parked", "<b>no carrier</b>")
     browser.click("#retry", "Retry 1 event")
-    browser.click("#retry", "Confirm")
-    browser.click(".note button", "Enter a token")
+    confirm(browser, "fresh attempts")
+    browser.click(".form-error button", "Enter a token")
     browser.fill("[name=token]", administer(node, "access", "add", "anna", "--admin", "-q"))
     browser.press("Enter")
-    browser.wait_for("body:not(:has(dialog[open], .note.bad)) .parked", "no carrier")  # reloaded
+    browser.wait_for("body:not(:has(dialog[open])) .parked", "no carrier")  # reloaded
     browser.click("#retry", "Retry 1 event")
-    browser.click("#retry", "Confirm")
-    browser.wait_for(".note", "Retried 1 event.")
+    confirm(browser, "fresh attempts")
+    browser.wait_for("#notice", "Retried 1 event.")
     browser.wait_for(".empty", "No parked events")
     node.weir("exec", "--subscription", "mail", "--stop-when-empty", "--", *fail)
     browser.wait_for(".parked", "no carrier")
     browser.click("#discard", "Discard")
-    browser.click("#discard", "Confirm")
-    browser.wait_for(".note", "Discarded 1 event.")
+    confirm(browser, "dropped for good")
+    browser.wait_for("#notice", "Discarded 1 event.")
     expect_equal(len(node.events("-n", "/orders/1")), 1, "events for other readers")
     node.produce("/orders/2", "waits")
     browser.evaluate("sessionStorage.clear()")
     browser.press("Escape")
     browser.wait_for("td", "away")
-    cells = browser.texts("td")
-    expect_equal((len(cells), cells[2], cells[6]), (7, "1", "0"), "cells, lag and parked events")
+    wait_until(lambda: browser.texts("td")[2::4] == ["1", "0"], "lag and parked events", 20)
 
 
 def visit_cluster(browser, cluster):
@@ -145,7 +140,7 @@ def visit_cluster(browser, cluster):
     wait_until(lambda: len(browser.texts(".link.linked")) == 2, "two links")
     cluster.proxy.part([1, 2], [3])
     browser.wait_for(".member.lost", "3")
-    browser.wait_for("#bar .badge", "1 member unreachable")
+    browser.wait_for("#bar .badge", "1 node unreachable")
     cluster.proxy.heal()
     browser.wait_for(".changes", "Node 3 is linked")
     expect_equal(browser.texts(".member.lost"), [], "unreachable members")
@@ -193,11 +188,6 @@ def enter_a_token(browser, node, url):
 def wait_for_numbers(browser, numbers):
     wanted = [str(number) for number in numbers]
     wait_until(lambda: browser.texts(".row .number") == wanted, f"the rows {numbers}", 60)
-
-
-def enter(browser, name, text):
-    browser.fill(f"[name={name}]", text)
-    browser.press("Enter")
 
 
 def wait_for_address(browser, part):

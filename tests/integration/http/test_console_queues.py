@@ -2,42 +2,16 @@
 """Timers, pauses, rate limits and "any of" in the console, in Chromium."""
 
 import json
-import os
 
 from harness.browser import Browser
 from harness.cluster import Cluster, secret_env
+from harness.console import administer, confirm, enter, visit, wait_for_texts, wait_until_closed
 from harness.http_requests import ask, post
 from harness.sick_node import adjustable_env, set_clock_offset
-from harness.weir_test import Server, expect_equal, main, run_weir, slow_test, wait_until
+from harness.weir_test import Server, expect_equal, main, slow_test, wait_until
 
 MARKUP = '<img src="x" onerror="document.title=1"><b>bold</b>'
 LINES = {"Content-Type": "application/x-ndjson"}
-
-
-def administer(server, *words):
-    return run_weir("--socket", os.path.join(server.data, "socket"), *words).stdout.strip()
-
-
-def visit(browser, server, view):
-    browser.open(f"http://127.0.0.1:{server.port}/#{view}")
-
-
-def enter(browser, name, text):
-    browser.fill(f"[name={name}]", text)
-    browser.press("Enter")
-
-
-def wait_for_texts(browser, selector, wanted):
-    wait_until(lambda: browser.texts(selector) == wanted, f"{selector} with {wanted}", 60)
-
-
-def confirm(browser, effect):
-    browser.wait_for(".plan", effect)
-    browser.click("[name=confirm]")
-
-
-def wait_until_closed(browser):
-    browser.wait_for("body:not(:has(dialog[open]))")
 
 
 def expect_plain_and_narrow(browser):
@@ -111,7 +85,7 @@ def produce_at_a_local_time(browser, node):
     browser.fill("[name=namespace]", "/birthday")
     year = browser.evaluate("new Date().getFullYear()") + 2
     enter(browser, "delay", f"{year}-01-31 10:00")
-    browser.wait_for(".facts", f"{year}-01-31T09:00:00")
+    browser.wait_for(".facts", f"{year}-01-31 10:00:00.000 +01:00")
     expect_equal(node.events("-n", "/birthday"), [], "events before their time")
 
 
@@ -161,7 +135,7 @@ def a_timer_that_will_be_late_gets_a_warning(folder):
         browser.click("#produce")
         browser.fill("[name=namespace]", "/mail")
         enter(browser, "delay", "2h")
-        browser.wait_for("dialog[open] .banner.warn", "doubts its clock")
+        browser.wait_for("#notice .warn", "doubts its clock")
 
 
 def filter_by_any_of(browser):
@@ -222,7 +196,8 @@ def pause_and_limit(browser, server):
     browser.wait_for(".health", "Paused: mail")
     browser.resize(360, 720)
     browser.show_view("Subscriptions")
-    browser.click("td a:has(.badge)", "paused")
+    browser.wait_for("td .badge", "paused")
+    browser.click("td a", "mail")
     browser.click("#limit")
     enter(browser, "rate", " ")
     confirm(browser, "as fast as")

@@ -17,6 +17,8 @@ export class Problem extends Error {
     this.type = type;
     this.needsToken = status === 401 || status === 403;
     this.isTemporary = status === 0 || status >= 500;
+    /** Whether a write may have taken effect. A proxy's error does not tell. */
+    this.isInDoubt = type === "unknown_outcome" || (this.isTemporary && !type);
   }
 }
 

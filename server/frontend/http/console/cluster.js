@@ -64,7 +64,7 @@ function drawPicture(status) {
   const present = members.filter((member) => member.is_self || member.state !== "retired");
   const drawn = present.sort((a, b) => Number(b.is_self) - Number(a.is_self)).slice(0, DRAWN_MAX);
   if (!drawn[0]?.is_self) {
-    return empty("This node is not a member yet", "The overview says what it is waiting for.");
+    return empty("This node has not joined yet", "The overview says what it is waiting for.");
   }
   const places = layOut(drawn.length - 1);
   const links = drawn.map((member, index) => {
@@ -73,12 +73,12 @@ function drawPicture(status) {
   });
   const radius = drawn.length > 5 ? 18 : 28;
   const note = present.length > DRAWN_MAX
-    ? `The picture shows ${DRAWN_MAX} of ${present.length} members. The table lists all.`
+    ? `The picture shows ${DRAWN_MAX} of ${present.length} nodes. The table lists all.`
     : present.length > 1
       ? "A node knows only its own links. Open another node's console to see its side."
-      : "This node is alone. To add a member, start it with --peer-addr and this node's address.";
+      : "This node is alone. To add another, start it with --peer-addr and this node's address.";
   return h("figure.picture", {},
-    h("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img", "aria-label": "Members and links" },
+    h("svg", { viewBox: `0 0 ${WIDTH} ${HEIGHT}`, role: "img", "aria-label": "Nodes and links" },
       ...links,
       ...drawn.map((member, index) => drawMember(member, places[index], radius, status))),
     h("figcaption.muted", {}, note));
@@ -91,7 +91,8 @@ function drawChanges() {
   }
   return h("ol.changes", { tabindex: 0, "aria-label": "Changes" },
     ...changes.map(({ time, tone, text }) =>
-      h(`li.${tone}`, {}, h("span", {}, text), h("time.muted", {}, clock(time)))));
+      h(`li.${tone}`, { "data-key": time + text }, h("span", {}, text),
+        h("time.muted", {}, clock(time)))));
 }
 
 /** @param {Member} member */
@@ -106,14 +107,15 @@ function drawHealth({ alarms, state }) {
 /** @param {ClusterStatus} status */
 function drawMembers({ members, leader, voters }) {
   return table(
-    [["Node", "strong"], ["Link", ""], ["Alarms", ""], ["Role", ""], ["Address", "wide.mono"],
-      ["Version", "wide"], ["Lag", "number"]],
+    [["Node", "strong"], ["Link", ""], ["Alarms", ""], ["Role", ""], ["Address", "mono"],
+      ["Version", ""], ["Lag", "number"]],
     members.map((member) => {
       const { kind, tone, text } = linkOf(member, members);
-      const voter = voters.includes(member.actor) ? "voter" : "member";
+      const voter = voters.includes(member.actor) ? "voter" : "non-voter";
       const role = member.actor === leader ? "leader" : voter;
       const isLinked = kind === "linked";
       return [
+        String(member.actor),
         String(member.actor),
         member.verified === "diverged" ? badge("bad", "diverged")
           : badge(tone, isLinked && member.is_encrypted ? "linked, encrypted" : text),
@@ -134,7 +136,7 @@ export function openView() {
       h("div.pair.uneven", {},
         card(`Links of node ${status.node.actor}`, null, drawPicture(status)),
         card("Changes", null, drawChanges())),
-      card("Members", null, drawMembers(status)))),
+      card("Nodes", null, drawMembers(status)))),
   ];
   return { draw };
 }

@@ -46,30 +46,48 @@ function toNode(child) {
   return child instanceof Node ? child : document.createTextNode(reveal(child || ""));
 }
 
+/** @param {Node | undefined} node */
+function keyOf(node) {
+  const key = node instanceof Element &&
+    (node.id || node.getAttribute("data-key") || node.getAttribute("href"));
+  return key || "";
+}
+
 /**
- * Makes the children of `parent` equal to `children`. An element with another id is replaced.
+ * Makes the children of `parent` equal to `children`. An element with an id, a `data-key` or an
+ * address is found by that wherever it has moved, and other nodes by their position.
  * @param {Element} parent
  * @param {Child[]} children
  */
 export function patch(parent, children) {
   const present = [...parent.childNodes];
-  children.map(toNode).forEach((wanted, index) => {
-    const node = present[index];
-    if (!node) {
-      parent.append(wanted);
-    } else if (node instanceof Text && wanted instanceof Text) {
-      if (node.data !== wanted.data) {
-        node.data = wanted.data;
-      }
-    } else if (node instanceof Element && wanted instanceof Element &&
-               node.tagName === wanted.tagName && node.id === wanted.id) {
+  const keyed = new Map(present.map((node) => [keyOf(node), node]));
+  const nodes = children.map(toNode).map((wanted, index) => {
+    const key = keyOf(wanted);
+    const node = key ? keyed.get(key) : present[index];
+    keyed.delete(key);
+    if (node?.nodeName !== wanted.nodeName || keyOf(node) !== key) {
+      return wanted;
+    }
+    if (node instanceof Element && wanted instanceof Element) {
       patchAttributes(node, wanted);
       patch(node, [...wanted.childNodes]);
-    } else {
-      node.replaceWith(wanted);
+    } else if (node.nodeValue !== wanted.nodeValue) {
+      node.nodeValue = wanted.nodeValue;
     }
+    return node;
   });
-  present.slice(children.length).forEach((node) => node.remove());
+  const kept = new Set(nodes);
+  present.filter((node) => !kept.has(node)).forEach((node) => node.remove());
+  let next = parent.firstChild;
+  for (const node of nodes) {
+    // Moving a node would take its focus away, so the others move around it.
+    if (node === next || node.contains(document.activeElement)) {
+      next = node.nextSibling;
+    } else {
+      parent.insertBefore(node, next);
+    }
+  }
 }
 
 /**

@@ -10,12 +10,14 @@ import { EventPanel } from "./event_panel.js";
 import { count, counted, dateTime } from "./format.js";
 import { isExact } from "./glob.js";
 import { History, PAGE_ROWS } from "./history.js";
-import { findConflict, groupByKey } from "./matches.js";
+import { findConflict, groupByKey, trimMatch } from "./matches.js";
 import { PLACE_FORMS, parsePlace, successorOf } from "./place.js";
 import { Resource } from "./resource.js";
 import { compileSearch, drawCells, drawHeadings, matching } from "./row.js";
 import { FIRST_EVENTS, Tail } from "./tail.js";
-import { badge, command, empty, failure, field, loading, patternField } from "./widgets.js";
+import {
+  badge, command, empty, failure, field, loading, pager, patternField, tokenHint,
+} from "./widgets.js";
 
 const PAGE_TIMEOUT_MS = 300000; // the node may have to read the whole log
 const LIVE = { before: "", from: "", at: "" };
@@ -96,7 +98,7 @@ class EventsView {
   panel;
   /**
    * The state of the tail when it was paused.
-   * @type {{rows: Row[], received: number} | undefined}
+   * @type {{rows: Row[], received: number, gaps: number} | undefined}
    */
   paused;
   /** The event that has just been closed. Its row gets the focus, and so comes into view. */
@@ -184,7 +186,7 @@ class EventsView {
    */
   addAttribute(list, text) {
     if (text.indexOf("=") > 0) {
-      this.go(this.adding(list, text));
+      this.go(this.adding(list, trimMatch(text)));
     } else if (text) {
       return "Write it as KEY=VALUE, such as type=placed.";
     }
@@ -217,8 +219,7 @@ class EventsView {
   drawToolbar() {
     const { tail } = this;
     const togglePause = () => {
-      this.paused = this.paused || !tail
-        ? undefined : { rows: [...tail.rows], received: tail.received };
+      this.paused = this.paused || !tail ? undefined : { ...tail, rows: [...tail.rows] };
       redraw();
     };
     const produce = () => askForEvent("", (id) => this.addressWith({ id }));
@@ -243,7 +244,7 @@ class EventsView {
         placeholder: "Search",
         "aria-label": "Search the namespace, number, type and data",
         autocomplete: "off",
-        oninput: (event) => this.setSearch(event.target.value),
+        oninput: (event) => this.setSearch(event.target.value.trim()),
       })));
   }
 
@@ -286,16 +287,13 @@ class EventsView {
 
   /** @param {{older: string, newer: string}} bounds */
   drawPager({ older, newer }) {
-    /** @type {[string, string, Partial<State> | false][]} */
-    const links = [
-      ["live", "« Live", !this.tail && {}],
-      ["newer", "‹ Newer", newer !== "" && { from: newer }],
-      ["older", "Older ›", older !== "" && { before: older }],
-      ["oldest", "Oldest »", older !== "" && { from: "beginning" }],
-    ];
-    return h("div.pager", { role: "navigation", "aria-label": "Pages" },
-      ...links.map(([id, label, page]) =>
-        h("a", { id, href: page && this.addressWith({ ...LIVE, ...page, id: "" }) }, label)));
+    /** @param {Partial<State>} page */
+    const at = (page) => this.addressWith({ ...LIVE, ...page, id: "" });
+    return pager(
+      ["live", "« Live", !this.tail && at({})],
+      ["newer", "‹ Newer", newer !== "" && at({ from: newer })],
+      ["older", "Older ›", older !== "" && at({ before: older })],
+      ["oldest", "Oldest »", older !== "" && at({ from: "beginning" })]);
   }
 
   /** @param {boolean} hasOthers whether other pages may have events */
@@ -310,30 +308,32 @@ class EventsView {
       return empty("This page has no events", "Turn the page, or return to the live events.");
     }
     if (attr.length + any.length > 0) {
-      return empty("No event has these attributes yet", "Keys and values must match exactly.");
+      return empty("No event has these attributes yet", "Keys and values must match exactly.",
+        tokenHint());
     }
     return pattern
       ? empty("No event matches this pattern yet", "* matches one part of a name, ** many parts.")
-      : empty("No events yet", "Press Produce, or run",
+      : empty("No events yet", tokenHint(), " Press Produce, or run",
         command(`curl ${new URL("events/hello", location.href)} -d world`));
   }
 
   /** @param {Tail} tail */
   describeTail(tail) {
-    const { rows, received } = this.paused ?? tail;
+    const { rows, received, gaps } = this.paused ?? tail;
     const matches = matching(rows, this.search);
     const shown = matches.slice(-PAGE_ROWS);
     const older = olderThanTail(rows, matches.slice(0, -PAGE_ROWS));
     const isRefused = tail.problem?.isTemporary === false;
     // Touching or focusing a row pauses the tail with the rows on the screen, so that the row does
     // not move away.
-    const drawn = { rows: [...rows], received };
+    const drawn = { rows: [...rows], received, gaps };
+    const news = (tail.gaps > gaps ? "≥ " : "") + count(tail.received - received);
     const onTouch = () => {
       this.paused ??= drawn;
       redraw();
     };
     return {
-      state: this.paused ? badge("warn", `Paused · ${count(tail.received - received)} new`)
+      state: this.paused ? badge("warn", `Paused · ${news} new`)
         : tail.isLive ? badge("good", "Live")
           : badge("quiet", isRefused ? "Stopped" : "Connecting"),
       summary: this.search

@@ -2,7 +2,10 @@
 
 import { addressOf, h } from "./dom.js";
 import { count, counted, duration, elapsed, redisGroupOf, sentence } from "./format.js";
-import { badge, table } from "./widgets.js";
+import { badge, table, tokenHint } from "./widgets.js";
+
+export const FOLLOWERS_HINT =
+  tokenHint("A token without --monitor sees only the followers whose events it may consume.");
 
 /** @type {Record<string, string>} */
 const ADVICE = {
@@ -24,6 +27,16 @@ function bounded(value, isAtLeast) {
   return (isAtLeast && value !== null ? "≥ " : "") + count(value);
 }
 
+/** @param {Follower | undefined} follower */
+export function parkedOf(follower) {
+  return bounded(follower?.parked ?? null, Boolean(follower?.parked_at_least));
+}
+
+/** @param {Follower | undefined} follower */
+export function parkedCell(follower) {
+  return h(follower?.parked ? "strong.bad.tinted" : "span", {}, parkedOf(follower));
+}
+
 /** @param {Follower} follower */
 export function followerBadge({ state, stalled }) {
   const tone = state === "ok" ? "good" : state === "paused" ? "warn" : "quiet";
@@ -38,17 +51,16 @@ export function reasonOf({ kind, state, reason }) {
 
 /** @param {Follower} follower */
 function cellsOf(follower) {
-  const { name, kind, parked } = follower;
+  const { name, kind } = follower;
   const redis = redisGroupOf(name);
   const isIncoming = kind === "incoming";
   const reason = reasonOf(follower);
-  const heard = elapsed(follower.heard_ago_ms);
   return [
+    name,
     h("div.described", {},
       h("a.strong",
         { href: isIncoming ? addressOf("links") : addressOf("subscriptions", { name }) },
         redis ? `${redis.group}@${redis.key}` : name),
-      h("span.muted.narrow", {}, follower.heard_ago_ms === null ? kind : `${kind} · ${heard}`),
       reason && h("span.muted", {}, reason),
       follower.skipped > 0 &&
         h("span.muted", {}, `It has skipped ${counted(follower.skipped, "event")}.`)),
@@ -56,15 +68,15 @@ function cellsOf(follower) {
     followerBadge(follower),
     bounded(follower.lag_events, follower.lag_at_least),
     duration(follower.lag_events ? follower.lag_ms : null),
-    heard,
-    h(parked ? "strong.bad.tinted" : "span", {}, bounded(parked, follower.parked_at_least)),
+    elapsed(follower.heard_ago_ms),
+    parkedCell(follower),
   ];
 }
 
 /** @param {Follower[]} followers */
 export function followerTable(followers) {
   return h("div.followers", {}, table(
-    [["Name", "fill"], ["Kind", "wide"], ["State", ""], ["Lag", "number"],
-      ["Oldest", "number.wide"], ["Last heard", "number.wide"], ["Parked", "number"]],
+    [["Name", "fill"], ["Kind", ""], ["State", ""], ["Lag", "number"],
+      ["Oldest", "number"], ["Last heard", "number"], ["Parked", "number"]],
     followers.map(cellsOf)));
 }

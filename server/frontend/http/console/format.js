@@ -90,6 +90,16 @@ export function dateTime(timestamp) {
   return local.toISOString().slice(0, 19).replace("T", " ");
 }
 
+/**
+ * Returns the local time in full, such as "2026-11-21 10:00:00.250 +01:00".
+ * @param {string} timestamp
+ */
+export function exactTime(timestamp) {
+  const date = new Date(timestamp);
+  const zone = date.toTimeString().replace(/.*?GMT(...)(..).*/, "$1:$2");
+  return `${dateTime(timestamp)}${date.toISOString().slice(19, 23)} ${zone}`;
+}
+
 // Joiners are not listed, because emoji and several scripts need them.
 const INVISIBLE = /(?![\t\n\r])[\p{Cc}\p{Bidi_Control}\u200b\u2028\u2029\u2060\ufeff]/gu;
 
@@ -127,11 +137,12 @@ export function redisGroupOf(name) {
 }
 
 /**
- * Makes a sentence of a message from the node.
+ * Makes a sentence of a message from the node, with local times.
  * @param {string} text
  */
 export function sentence(text) {
-  return text.replace(/^(?!weir)[a-z]/, (first) => first.toUpperCase()).replace(/[^.]$/, "$&.");
+  return text.replace(/^(?!weir)[a-z]/, (first) => first.toUpperCase()).replace(/[^.]$/, "$&.")
+    .replace(/(?<= )\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) => Date.parse(time) ? dateTime(time) : time);
 }
 
 /**

@@ -3,7 +3,7 @@
 
 import { getLines, withQuery } from "./api.js";
 import { addressOf, h } from "./dom.js";
-import { followerTable } from "./followers.js";
+import { FOLLOWERS_HINT, followerTable } from "./followers.js";
 import { ago, counted, sentence } from "./format.js";
 import { escapeGlob } from "./glob.js";
 import { followers } from "./monitor.js";
@@ -65,6 +65,7 @@ function linkOf(event) {
 function cellsOf({ namespace, timestamp, position, fault }) {
   const notes = position ? notesOf(position) : ["Its newest event is not a position."];
   return [
+    namespace,
     h("div.described", {},
       h("a.strong", { href: addressOf("events", { pattern: escapeGlob(namespace) }) },
         namespace.slice(FOLDER.length)),
@@ -85,7 +86,7 @@ function drawIncoming(events) {
   }
   const links = events.map(linkOf).sort(
     (a, b) => Number(!a.fault) - Number(!b.fault) || a.namespace.localeCompare(b.namespace));
-  return table([["Name", "fill"], ["Source cluster", "wide.mono.muted"], ["State", ""],
+  return table([["Name", "fill"], ["Source cluster", "mono.muted"], ["State", ""],
     ["Last heard", "number"]], links.map(cellsOf));
 }
 
@@ -93,7 +94,7 @@ function drawIncoming(events) {
 function drawOutgoing(all) {
   const links = all.filter(({ kind }) => kind === "link");
   return links.length > 0 ? followerTable(links) : empty("No outgoing links to show",
-    "A link appears here if its token may keep a bookmark in this cluster.");
+    "A link appears here if its token may keep a bookmark in this cluster.", FOLLOWERS_HINT);
 }
 
 /** @returns {View} */

@@ -10,7 +10,7 @@ const BLOCKS_SHOWN = 100;
  * @param {string} name
  * @param {...string} lines
  */
-function described(name, ...lines) {
+export function described(name, ...lines) {
   return h("div.described", {},
     h("strong", {}, name), ...lines.map((line) => h("span.mono.muted", {}, line)));
 }
@@ -18,15 +18,15 @@ function described(name, ...lines) {
 /** @param {LoginSource} source */
 function drawSource({ name, issuer, audience, key_ids: keys = [], fixed_keys: isFixed }) {
   const ids = keys.map((id) => id || "(no id)").join(", ") || "none";
-  return issuer === undefined ? [described(name, "client certificates")]
-    : [described(name, `JWTs of ${issuer} for the audience ${audience}`,
+  return issuer === undefined ? [name, described(name, "client certificates")]
+    : [name, described(name, `JWTs of ${issuer} for the audience ${audience}`,
       `${isFixed ? "fixed keys" : "keys"}: ${ids}`)];
 }
 
 /** @param {LoginRule} rule */
 function drawRule(rule) {
   const whom = rule.claims.length > 0 ? `logins with ${rule.claims.join(" and ")}` : "all logins";
-  return [described(rule.name, `${whom} from ${rule.source}`, describeRights(rule)),
+  return [rule.name, described(rule.name, `${whom} from ${rule.source}`, describeRights(rule)),
     drawExpiry(rule)];
 }
 
@@ -35,8 +35,8 @@ function drawBlocks(blocks) {
   const hint = blocks.length > BLOCKS_SHOWN &&
     h("span.muted", {}, `${BLOCKS_SHOWN} of ${blocks.length}: weir access list shows all`);
   return card("Blocks", hint, table([["Login", "fill"], ["Expires", ""]],
-    blocks.slice(0, BLOCKS_SHOWN).map((block) =>
-      [described(block.login || "(no name)", `from ${block.source}`), drawExpiry(block)])));
+    blocks.slice(0, BLOCKS_SHOWN).map((block) => [`${block.source} ${block.login}`,
+      described(block.login || "(no name)", `from ${block.source}`), drawExpiry(block)])));
 }
 
 /** @param {(LoginSource | LoginRule | LoginBlock)[]} rows */

@@ -137,6 +137,10 @@ function draw() {
 /** @param {KeyboardEvent} event */
 function handleKey(event) {
   const target = /** @type {HTMLElement} */ (event.target);
+  // A held Enter would go on to press a button of the dialog that it has opened.
+  if (event.repeat && event.key === "Enter" && !target.closest("textarea")) {
+    event.preventDefault();
+  }
   if (event.ctrlKey || event.metaKey || event.altKey || target.closest("input, dialog")) {
     return;
   }

@@ -7,6 +7,14 @@ function keyOf(match) {
 }
 
 /**
+ * Trims the key and the value that a user has typed.
+ * @param {string} match
+ */
+export function trimMatch(match) {
+  return match.trim().replace(/\s*=\s*/, "=");
+}
+
+/**
  * Returns one list for each key, without repeats.
  * @param {string[]} matches
  */

@@ -149,7 +149,8 @@ export function allAlarms() {
   const members = cluster.problem ? [] : cluster.value?.members ?? [];
   const others = members.filter((member) => !member.is_self).flatMap(
     ({ actor, alarms }) => (alarms ?? []).map((alarm) => ({ node: `Node ${actor}`, ...alarm })));
-  return [...own, ...others];
+  return [...own, ...others].map(
+    (alarm) => ({ ...alarm, text: alarm.text.replace(/^actor (?=\d+ at )/, "node ") }));
 }
 
 /** @param {Member[]} members */
@@ -231,9 +232,9 @@ function healthOfCluster() {
   const lost = members.filter((member) => linkOf(member, members).kind === "lost");
   if (lost.length > 0) {
     const detail = `This node has no link to ${namesOf(lost)}. Produces work here, but reads in ` +
-      "stable order wait. Start the missing members or check the network: they catch up by " +
+      "stable order wait. Start the missing nodes or check the network: they catch up by " +
       "themselves.";
-    return { tone: "warn", title: `${counted(lost.length, "member")} unreachable`, detail };
+    return { tone: "warn", title: `${counted(lost.length, "node")} unreachable`, detail };
   }
   const alarmsCount = allAlarms().length;
   if (alarmsCount > 0) {
@@ -250,10 +251,10 @@ function healthOfCluster() {
   const unknown = members.filter(({ alarms }) => !alarms);
   if (unknown.length > 0) {
     const detail = `The health of ${namesOf(unknown)} is unknown here. A node learns the alarms ` +
-      "of the members that it is linked to.";
+      "of the nodes that it is linked to.";
     return { tone: "quiet", title: "No known alarms", detail };
   }
-  const reach = members.length > 1 ? `All ${members.length} members are reachable. ` : "";
+  const reach = members.length > 1 ? `All ${members.length} nodes are reachable. ` : "";
   const detail = `${reach}There are no alarms.${describeFollowers(followers.value)}`;
   return { tone: "good", title: "Healthy", detail };
 }

@@ -7,7 +7,9 @@ import { UNKNOWN, ago, bytes, count, sentence } from "./format.js";
 import { compileGlob, escapeGlob } from "./glob.js";
 import { describeLimits, policiesCard } from "./policies.js";
 import { Resource } from "./resource.js";
-import { empty, loaded, patternField, table } from "./widgets.js";
+import { empty, loaded, patternField, table, tokenHint } from "./widgets.js";
+
+const PAUSE_MS = 5000;
 
 /** @typedef {import("./folder.js").Entry} Entry */
 /** @typedef {Policy & {glob: RegExp}} CompiledPolicy */
@@ -30,7 +32,7 @@ class NamespacesView {
   folders = new Map();
   /** @type {Resource<CompiledPolicy[]>} */
   policies = new Resource(async (signal) => (await getLines("retention", signal)).map(
-    (policy) => ({ ...policy, glob: compileGlob(policy.pattern, policy) })));
+    (policy) => ({ ...policy, glob: compileGlob(policy.pattern, policy) })), PAUSE_MS);
 
   /** @param {URLSearchParams} parameters */
   navigate(parameters) {
@@ -110,6 +112,7 @@ class NamespacesView {
     const rows = (folder.value?.entries ?? []).flatMap((entry) => {
       const bound = entry.isPartial ? "≥ " : entry.isUpperBound ? "≤ " : "";
       const cells = [
+        `${depth} ${entry.path}`,
         indented(depth, ...this.drawName(entry, prefix)),
         bound + count(entry.events),
         bound + bytes(entry.bytes),
@@ -124,7 +127,7 @@ class NamespacesView {
     const ending = folder.problem ? more(`${sentence(folder.problem.message)} Try again`)
       : folder.value ? !folder.value.isComplete && more("Show more")
         : h("span.muted.leaf", {}, "Loading…");
-    return ending ? [...rows, [indented(depth, ending), "", "", "", "", ""]] : rows;
+    return ending ? [...rows, [`after ${prefix}`, indented(depth, ending)]] : rows;
   }
 
   /** @param {import("./folder.js").Listing} top */
@@ -133,13 +136,13 @@ class NamespacesView {
       return this.pattern
         ? empty("No namespace matches this pattern", "* matches one part of a name, ** many parts.")
         : empty("No namespaces yet", "A namespace appears with its first event. ",
-          h("a", { href: addressOf("events") }, "Produce an event"));
+          h("a", { href: addressOf("events") }, "Produce an event"), ".", tokenHint());
     }
     const isPartial = [...this.folders.values()].some(
       (folder) => folder.value?.entries.some((entry) => entry.isPartial && !entry.isCounting));
     return h("div.tree.roomy", {},
-      table([["Name", "fill"], ["Events", "number"], ["Size", "number"], ["Version", "number.wide"],
-        ["Last event", "number.wide"], ["Retention", "number.wide"]], this.rowsOf("", 0)),
+      table([["Name", "fill"], ["Events", "number"], ["Size", "number"], ["Version", "number"],
+        ["Last event", "number"], ["Retention", "number"]], this.rowsOf("", 0)),
       isPartial && h("p.note", {}, "≥ Not all namespaces of this folder are counted."));
   }
 

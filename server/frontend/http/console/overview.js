@@ -2,7 +2,7 @@
 
 import { chart } from "./chart.js";
 import { h, redraw } from "./dom.js";
-import { followerTable } from "./followers.js";
+import { FOLLOWERS_HINT, followerTable } from "./followers.js";
 import { bytes, count, counted, duration, rate, sentence } from "./format.js";
 import { allAlarms, followers, health, samples, status } from "./monitor.js";
 import { card, failure, loaded, loading, stat } from "./widgets.js";
@@ -55,7 +55,8 @@ function drawFollowers() {
   const toggle = total > FOLLOWERS_SHOWN && h("button.plain", { onclick },
     showsAllFollowers ? "Show fewer" : `Show all ${count(total)}`);
   return card("Followers", toggle, loaded(followers, "the followers", (all) => total === 0
-    ? h("p.note", {}, "Workers, links, archives, backups and processors appear here.")
+    ? h("p.note", {}, "Workers, links, archives, backups and processors appear here.",
+      FOLLOWERS_HINT)
     : followerTable(showsAllFollowers ? all : all.slice(0, FOLLOWERS_SHOWN))));
 }
 

@@ -100,10 +100,10 @@ function askToSet(policy, done) {
   });
   form.glob.disabled = Boolean(policy);
   const title = policy ? "Edit a policy" : "Add a policy";
-  showPlanDialog("policy-dialog", title, async (field, signal) => {
-    const pattern = policy?.pattern ?? field("glob").trim();
-    const doneBy = linesOf(field("done-by"));
-    const limits = Object.fromEntries(LIMITS.map((key) => [key, field(key).trim()]));
+  showPlanDialog("policy-dialog", title, "Save", async (field, signal) => {
+    const pattern = policy?.pattern ?? field("glob");
+    const doneBy = linesOf(form["done-by"].value, policy?.done_by);
+    const limits = Object.fromEntries(LIMITS.map((key) => [key, field(key)]));
     const path = withQuery("retention", { pattern, ...limits, "done-by": doneBy });
     const dry = await request(withQuery(path, { "dry-run": "true" }), { method: "PUT", signal });
     const due = await dry.json();
@@ -128,7 +128,8 @@ function askToSet(policy, done) {
  */
 function askToDelete(policy, done) {
   const path = withQuery("retention", { pattern: policy.pattern });
-  showPlanDialog("delete-dialog", `Delete the policy of ${policy.pattern}`, async () => ({
+  const title = `Delete the policy of ${policy.pattern}`;
+  showPlanDialog("delete-dialog", title, "Delete", async () => ({
     effects: [
       `These limits end: ${describeLimits(policy)}.`,
       "Events then stay, unless another policy matches. Removed events do not come back.",
@@ -145,6 +146,7 @@ function askToDelete(policy, done) {
 export function policiesCard(policies, done) {
   /** @param {Policy} policy */
   const cellsOf = (policy) => [
+    policy.pattern,
     h("div.described", {}, policy.pattern),
     describeLimits(policy),
     rowActions(policy.pattern, () => askToSet(policy, done), () => askToDelete(policy, done)),

@@ -8,7 +8,7 @@ const TIMEOUT_MS = 10000;
 /** @template T */
 export class Resource {
   /**
-   * The latest value stays after a failure.
+   * The latest value stays after a failure, unless the node no longer has it.
    * @type {T | undefined}
    */
   value;
@@ -37,7 +37,7 @@ export class Resource {
     const outcome = await this.load(controller.signal).then(
       (value) => ({ value, problem: undefined }),
       (error) => ({
-        value: this.value,
+        value: error.status === 404 ? undefined : this.value,
         problem: controller.signal.aborted
           ? new Problem(0, `The node did not answer within ${this.timeoutMs / 1000} seconds.`)
           : toProblem(error),

@@ -85,7 +85,7 @@ export function drawHeadings() {
  */
 export function drawCells(row, search) {
   return [
-    h("time", { title: row.timestamp }, dateTime(row.timestamp)),
+    h("time", {}, dateTime(row.timestamp)),
     h("span.namespace", { title: row.namespace }, ...marked(row.namespace, search)),
     h("span.number", {}, ...marked(row.number, search)),
     h("span.type", { title: row.type }, ...marked(row.type, search)),

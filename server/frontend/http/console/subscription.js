@@ -1,36 +1,24 @@
 // One durable subscription: its lag, its consumers, and its parked events to retry or discard.
 
-import { getJson, getLines, request, toProblem, withQuery } from "./api.js";
-import { askForToken } from "./dialogs.js";
+import { getJson, getLines, withQuery } from "./api.js";
 import { addressOf, h, redraw } from "./dom.js";
-import { followerBadge, followerTable, reasonOf } from "./followers.js";
-import { clock, count, counted, duration, preview, redisGroupOf, sentence } from "./format.js";
+import { followerBadge, followerTable, parkedOf, reasonOf } from "./followers.js";
+import { clock, count, counted, duration, preview, redisGroupOf } from "./format.js";
 import { escapeGlob } from "./glob.js";
 import { findConflict, groupByKey } from "./matches.js";
 import { followers } from "./monitor.js";
 import { Resource } from "./resource.js";
-import { askForRate, askToDelete, askToPause, askToReset, pathOf } from "./subscription_changes.js";
+import {
+  askForRate, askToDelete, askToPause, askToReset, askToUnpark, pathOf,
+} from "./subscription_changes.js";
 import { badge, card, command, empty, loaded, stat, table } from "./widgets.js";
 
 export const PARKED = "/$weir/parked/";
-export const REPLAY_SUFFIX = ".replay";
 
 const PARKED_SHOWN_MAX = 25;
 const PAUSE_MS = 2000;
-const ACTIONS = {
-  retry: {
-    warning: "This subscription gets the events again, with fresh attempts. Other readers do not.",
-    running: "Retrying…",
-    done: "Retried",
-  },
-  discard: {
-    warning: "All parked events of this subscription are dropped for good. Their originals stay.",
-    running: "Discarding…",
-    done: "Discarded",
-  },
-};
 
-/** @typedef {{events: StoredEvent[], total: number, waiting: number}} Parked */
+/** @typedef {{events: StoredEvent[], follower?: Follower, waiting: number}} Parked */
 
 /** @param {Subscription} subscription */
 function groupOf({ name, patterns, names }) {
@@ -64,7 +52,7 @@ export function wantsOf(subscription) {
 }
 
 /** @param {string} name */
-function followerOf(name) {
+export function followerOf(name) {
   return followers.value?.find((follower) => follower.name === name);
 }
 
@@ -87,74 +75,38 @@ export function stateOf({ name, paused }) {
 }
 
 /**
- * @param {string} name
- * @param {AbortSignal} signal
- * @returns {Promise<StoredEvent[]>}
- */
-function readNewest(name, signal) {
-  const namespace = escapeGlob(PARKED + name);
-  const path = withQuery("events", { namespace, last: PARKED_SHOWN_MAX, "on-gone": "continue" });
-  return getLines(path, signal);
-}
-
-/**
- * For a while after a retry, the count of the namespace includes the events that have left it.
- * @param {string} name
- * @param {number} bound
- * @param {AbortSignal} signal
- */
-async function recount(name, bound, signal) {
-  const { length } = await readNewest(name, signal);
-  return length < PARKED_SHOWN_MAX ? length : bound;
-}
-
-/**
- * Replayed events stay in the namespace. The subscription NAME.replay, which exists after the first
- * replay, says how many events are still waiting.
- * @param {string} name
- * @param {AbortSignal} signal
- */
-export async function countParked(name, signal) {
-  /** @type {NamespaceRow[]} */
-  const [row] = await getLines(
-    withQuery("namespaces", { namespace: escapeGlob(PARKED + name) }), signal);
-  const total = row?.at_most ? await recount(name, row.events, signal) : row?.events;
-  if (!row || !total) {
-    return { total: 0, waiting: 0, newestId: undefined };
-  }
-  // Before the first replay, or without the right to see it, all events count as waiting.
-  const replay = await getJson(pathOf(name + REPLAY_SUFFIX), signal).catch((error) => {
-    if (toProblem(error).isTemporary) {
-      throw error;
-    }
-  });
-  return { total, waiting: replay?.lag_events ?? total, newestId: row.last.id };
-}
-
-/**
+ * Replayed events stay in the namespace, so only the follower's count says how many are waiting.
  * @param {string} name
  * @param {Parked | undefined} known its events are reused while they are still the newest
  * @param {AbortSignal} signal
  * @returns {Promise<Parked>}
  */
 async function loadParked(name, known, signal) {
-  const { total, waiting, newestId } = await countParked(name, signal);
-  if (known?.total === total && known.events[0]?.id === newestId) {
-    return { ...known, waiting };
-  }
-  return { events: (await readNewest(name, signal)).reverse(), total, waiting };
+  const namespace = escapeGlob(PARKED + name);
+  /** @param {number} last */
+  const read = async (last) => (await getLines(
+    withQuery("events", { namespace, last, "on-gone": "continue" }), signal)).reverse();
+  const [newest] = await read(1);
+  // A page of followers that begins just before this name is fresher than the whole list.
+  const after = name.replace(/.$/, (last) => `${String.fromCharCode(last.charCodeAt(0) - 1)}~~`);
+  const page = await getJson(withQuery("followers", { after, limit: 1 }), signal).catch(() => {});
+  const follower = page?.followers[0]?.name === name ? page.followers[0] : followerOf(name);
+  const events = known && known.events[0]?.id === newest?.id && known.waiting === follower?.parked
+    ? known.events : await read(PARKED_SHOWN_MAX);
+  return { events, follower, waiting: follower?.parked ?? events.length };
 }
 
 /** @param {Parked} parked */
-function drawParked({ events, total, waiting }) {
+function drawParked({ events, waiting }) {
   if (events.length === 0) {
     return empty("No parked events",
       "An event appears here if it fails all its attempts, or if a worker parks it at once.");
   }
   return h("div.parked", {},
-    table([["Event", "fill"], ["Reason", "fill"], ["Attempts", "number.wide"],
-      ["Parked", "number.wide"], ["State", "wide"]],
+    table([["Event", "fill"], ["Reason", "fill"], ["Attempts", "number"],
+      ["Parked", "number"], ["State", ""]],
     events.map((event, index) => [
+      event.id,
       h("a.titled", { href: addressOf("events", { id: event.id }) },
         h("strong", {}, String(event.attributes?.from ?? event.id)),
         h("span.mono.muted", {}, preview(event, 100))),
@@ -163,8 +115,7 @@ function drawParked({ events, total, waiting }) {
       clock(event.timestamp),
       index < waiting ? badge("bad", "parked") : badge("quiet", "replayed"),
     ])),
-    total > events.length && h("p.note", {},
-      `These are the newest ${events.length} of ${counted(total, "event")}.`));
+    events.length === PARKED_SHOWN_MAX && h("p.note", {}, "Only the newest are shown."));
 }
 
 /** @param {Subscription} subscription */
@@ -180,13 +131,14 @@ function drawConsumers(subscription) {
       command(`weir exec --subscription ${word} -- ./worker`));
   }
   const rows = attached.map((consumer) => [
+    `${consumer.actor} ${consumer.number}`,
     consumer.client,
     String(consumer.actor),
     duration(consumer.attached_ms),
     count(consumer.in_flight),
   ]);
-  return h("div.roomy", {}, table([["Client", "fill"], ["Node", "number.wide"],
-    ["Attached", "number.wide"], ["In flight", "number"]], rows));
+  return h("div.roomy", {}, table([["Client", "fill"], ["Node", "number"],
+    ["Attached", "number"], ["In flight", "number"]], rows));
 }
 
 /** @param {Subscription} subscription */
@@ -198,12 +150,7 @@ function drawReaders(subscription) {
 
 /** @implements {View} */
 export class SubscriptionView {
-  /** @type {"idle" | "asking" | "running"} */
-  step = "idle";
-  /** @type {keyof typeof ACTIONS} */
-  action = "retry";
-  /** @type {{tone: Tone, text: string, needsToken?: boolean} | undefined} */
-  outcome;
+  isOpen = true;
 
   /** @param {string} name */
   constructor(name) {
@@ -212,7 +159,6 @@ export class SubscriptionView {
     this.subscription = new Resource((signal) => getJson(pathOf(name), signal), PAUSE_MS);
     /** @type {Resource<Parked>} */
     this.parked = new Resource((signal) => loadParked(name, this.parked?.value, signal), PAUSE_MS);
-    this.isOpen = true;
   }
 
   close() {
@@ -221,64 +167,23 @@ export class SubscriptionView {
     this.parked.close();
   }
 
-  /**
-   * @param {SubscriptionView["step"]} step
-   * @param {SubscriptionView["action"]} action
-   */
-  setStep(step, action = this.action) {
-    this.step = step;
-    this.action = action;
-    redraw();
-  }
-
-  async unpark() {
-    const { action } = this;
-    this.outcome = undefined;
-    this.setStep("running");
-    try {
-      const answer = await request(`${pathOf(this.name)}/${action}`, { method: "POST" });
-      const { retried, discarded } = await answer.json();
-      const text = `${ACTIONS[action].done} ${counted(retried ?? discarded, "event")}.`;
-      this.outcome = { tone: "good", text };
-    } catch (error) {
-      const { message, needsToken } = toProblem(error);
-      this.outcome = { tone: "bad", text: sentence(message), needsToken };
-    }
+  /** Also ends the requests that began before a change. */
+  refresh() {
+    followers.refresh();
     if (this.isOpen) {
-      await Promise.all([this.parked.refresh(), this.subscription.refresh()]);
+      this.subscription.refresh();
+      this.parked.refresh();
     }
-    this.setStep("idle");
   }
 
   drawButtons() {
-    const { total = 0, waiting = 0 } = this.parked.value ?? {};
-    const { action, step } = this;
-    if (step === "idle") {
-      return total > 0 && h("div.actions", {},
-        h("button", { id: "discard", onclick: () => this.setStep("asking", "discard") }, "Discard"),
-        waiting > 0 && h("button.primary",
-          { id: "retry", onclick: () => this.setStep("asking", "retry") },
-          `Retry ${counted(waiting, "event")}`));
-    }
-    const isAsking = step === "asking";
-    /** @param {MouseEvent} event */
-    const onclick = (event) => {
-      if (event.detail < 2) { // a double click is not a confirmation
-        this.unpark();
-      }
-    };
-    return h("div.actions", {},
-      isAsking && h("button", { onclick: () => this.setStep("idle") }, "Cancel"),
-      h("button.primary", { id: action, disabled: !isAsking, onclick },
-        isAsking ? "Confirm" : ACTIONS[action].running));
-  }
-
-  drawNote() {
-    const { outcome } = this;
-    return h("div", { role: "status" }, this.step === "asking"
-      ? h("p.note.warn.tinted", {}, ACTIONS[this.action].warning)
-      : outcome && h(`p.note.tinted.${outcome.tone}`, {}, `${outcome.text} `,
-        outcome.needsToken && h("button.plain", { onclick: askForToken }, "Enter a token")));
+    const { events, waiting = 0, follower } = this.parked.value ?? {};
+    /** @param {"retry" | "discard"} id */
+    const marks = (id) => ({ id, onclick: () => askToUnpark(this.name, id, () => this.refresh()) });
+    const amount = follower?.parked_at_least ? "all" : counted(waiting, "event");
+    return events?.[0] && h("div.actions", {},
+      h("button", marks("discard"), "Discard…"),
+      waiting > 0 && h("button.primary", marks("retry"), `Retry ${amount}…`));
   }
 
   /** @param {Subscription} subscription */
@@ -298,11 +203,11 @@ export class SubscriptionView {
           `ack wait ${duration(subscription.ack_wait_ms)}` +
             (delayed ? ` · ${count(delayed)} delayed` : "")),
         stat("Consumers", count(subscription.consumers ?? 0), "attached now"),
-        stat("Parked", count(this.parked.value?.waiting),
+        stat("Parked", parkedOf(this.parked.value?.follower),
           (attempts ? `after at most ${counted(attempts, "attempt")}` : "attempts are unlimited") +
             (delay ? ` · retry delay ${duration(delay)}` : ""))),
       drawReaders(subscription),
-      card("Parked events", this.drawButtons(), this.drawNote(),
+      card("Parked events", this.drawButtons(),
         loaded(this.parked, "the parked events", drawParked)));
   }
 
@@ -313,10 +218,7 @@ export class SubscriptionView {
     const done = (changed) => {
       this.subscription.value = changed;
       redraw();
-      followers.refresh();
-      if (this.isOpen) {
-        this.subscription.refresh(); // ends a request that began before the change
-      }
+      this.refresh();
     };
     const hasWorkers = !ownerOf(this.name);
     const pause = () => askToPause(subscription, title, done);
@@ -342,7 +244,10 @@ export class SubscriptionView {
         subscription && stateOf(subscription),
         subscription && h("span.mono.muted", {}, wantsOf(subscription)),
         subscription && this.drawChanges(subscription)),
-      loaded(this.subscription, "this subscription", (value) => this.drawContent(value)),
+      this.subscription.problem?.status === 404
+        ? empty("There is no such subscription", "It was deleted, or has not reached this node.")
+        : loaded(this.subscription, "all events of this subscription",
+          (value) => this.drawContent(value), "consume"),
     ];
   }
 }

@@ -4,11 +4,11 @@
 // time that the user saw when they confirm.
 
 import { Problem, checkedLines, getJson, getLines, request, toProblem, withQuery } from "./api.js";
-import { askToConfirm, change, fillForm, linesOf, showPlanDialog } from "./dialogs.js";
+import { announce, change, fillForm, linesOf, showPlanDialog } from "./dialogs.js";
 import { h } from "./dom.js";
 import { count, counted, dateTime } from "./format.js";
 import { escapeGlob, isExact } from "./glob.js";
-import { findConflict } from "./matches.js";
+import { findConflict, trimMatch } from "./matches.js";
 import { PLACE_FORMS, parsePlace, startAt } from "./place.js";
 
 const COUNTED_MAX = 10000;
@@ -169,15 +169,15 @@ async function checkName(name, signal) {
 
 /** @param {(name: string) => void} done */
 export function askToCreate(done) {
-  showPlanDialog("create-dialog", "Create a subscription", async (field, signal) => {
-    const name = field("subscription").trim();
-    const patterns = linesOf(field("patterns")).map((line) => line.trim());
-    const attr = linesOf(field("attr"));
-    const selection = { namespace: patterns, attr, "attr-any": linesOf(field("attr-any")) };
+  showPlanDialog("create-dialog", "Create a subscription", "Create", async (field, signal) => {
+    const name = field("subscription");
+    const patterns = linesOf(field("patterns"));
+    const [attr, any] = ["attr", "attr-any"].map((key) => linesOf(field(key)).map(trimMatch));
+    const selection = { namespace: patterns, attr, "attr-any": any };
     const conflict = findConflict(attr);
-    const start = await parseStart(field("start").trim(), patterns, signal);
+    const start = await parseStart(field("start"), patterns, signal);
     const options = Object.fromEntries(
-      ["group-key", "attempts", "ack-wait"].map((key) => [key, field(key).trim()]));
+      ["group-key", "attempts", "ack-wait"].map((key) => [key, field(key)]));
     await checkName(name, signal);
     const source = withQuery("events", { ...selection, "on-gone": "continue" });
     return {
@@ -204,11 +204,11 @@ export function askToCreate(done) {
  * @param {(subscription: Subscription) => void} done
  */
 export function askToReset(name, title, done) {
-  showPlanDialog("reset-dialog", `Reset ${title}`, async (field, signal) => {
+  showPlanDialog("reset-dialog", `Reset ${title}`, "Reset", async (field, signal) => {
     /** @type {Subscription} */
     const subscription = await getJson(pathOf(name), signal);
     const patterns = [...subscription.patterns, ...subscription.names.map(escapeGlob)];
-    const start = await parseStart(field("start").trim(), patterns, signal);
+    const start = await parseStart(field("start"), patterns, signal);
     const { consumers, in_flight: inFlight } = subscription;
     const path = withQuery(`${pathOf(name)}/reset`, start);
     const dry = await request(withQuery(path, { "dry-run": "true" }), { method: "POST", signal });
@@ -223,10 +223,7 @@ export function askToReset(name, title, done) {
         Boolean(inFlight) && `Events in flight (${count(inFlight)}) can no longer be acknowledged.`,
         ...await describePolicies(name, "it may remove the skipped events for good.", signal),
       ],
-      async apply() {
-        const answer = await change(path, { method: "POST" });
-        done(await answer.json());
-      },
+      apply: async () => done((await change(path, { method: "POST" })).body),
     };
   });
 }
@@ -237,7 +234,7 @@ export function askToReset(name, title, done) {
  * @returns {Promise<Subscription>}
  */
 async function tune(name, options) {
-  return (await change(withQuery(pathOf(name), options), { method: "PATCH" })).json();
+  return (await change(withQuery(pathOf(name), options), { method: "PATCH" })).body;
 }
 
 /**
@@ -249,7 +246,7 @@ async function tune(name, options) {
 export function askToPause(subscription, title, done) {
   const { name, paused, rate } = subscription;
   const verb = paused ? "Resume" : "Pause";
-  askToConfirm(`${verb} ${title}`, verb, async () => ({
+  showPlanDialog("confirm-dialog", `${verb} ${title}`, verb, async () => ({
     effects: paused
       ? [`It delivers again, ${rate ? `at most ${rate}` : "without a rate limit"}.`,
         `It has ${describeLag(subscription)}.`]
@@ -266,8 +263,8 @@ export function askToPause(subscription, title, done) {
  */
 export function askForRate({ name, rate: before }, title, done) {
   fillForm("rate-dialog", { rate: before ?? "" });
-  showPlanDialog("rate-dialog", `Limit the rate of ${title}`, async (field) => {
-    const rate = field("rate").trim() || "none";
+  showPlanDialog("rate-dialog", `Limit the rate of ${title}`, "Save", async (field) => {
+    const rate = field("rate") || "none";
     if (!/^(none|\d+\/\w+)$/.test(rate)) {
       throw new Problem(400, "Write it as EVENTS/PERIOD, such as 100/1s or 5/1m");
     }
@@ -288,7 +285,7 @@ export function askForRate({ name, rate: before }, title, done) {
  * @param {() => void} done
  */
 export function askToDelete(name, title, done) {
-  showPlanDialog("delete-dialog", `Delete ${title}`, async (_, signal) => {
+  showPlanDialog("delete-dialog", `Delete ${title}`, "Delete", async (_, signal) => {
     /** @type {Subscription} */
     const subscription = await getJson(pathOf(name), signal);
     const { consumers } = subscription;
@@ -305,4 +302,23 @@ export function askToDelete(name, title, done) {
       },
     };
   });
+}
+
+/**
+ * @param {string} name
+ * @param {"retry" | "discard"} action
+ * @param {() => void} done is called after each attempt
+ */
+export function askToUnpark(name, action, done) {
+  const [id, verb, result, effect] = action === "retry"
+    ? ["confirm-dialog", "Retry", "Retried",
+      "This subscription gets the events again, with fresh attempts. Other readers do not."]
+    : ["delete-dialog", "Discard", "Discarded", "They are dropped for good. Their originals stay."];
+  showPlanDialog(id, `${verb} all parked events?`, verb, async () => ({
+    effects: [effect, "Only an administrator may do this."],
+    async apply() {
+      const { body } = await change(`${pathOf(name)}/${action}`, { method: "POST" }).finally(done);
+      announce("good", `${result} ${counted(body.retried ?? body.discarded, "event")}.`);
+    },
+  }));
 }

@@ -18,7 +18,10 @@ export class Tail {
    * @type {Row[]}
    */
   rows = [];
+  /** Counts the new events, also across connections. */
   received = 0;
+  /** How often a new connection has skipped an unknown number of events. */
+  gaps = 0;
   isLive = false;
   /** The names of the latest notice about removed events. */
   gone = "";
@@ -67,7 +70,7 @@ export class Tail {
       for (const line of /** @type {(StoredEvent | Mark)[]} */ (batch)) {
         if (!("mark" in line)) {
           rows.push(rowOf(line));
-          this.received += Number(this.isLive);
+          this.received += Number(this.rows === rows);
         } else if (line.mark === "error") {
           return new Problem(500, line.detail ?? "");
         } else if (line.mark === "gone") {
@@ -91,6 +94,10 @@ export class Tail {
       return;
     }
     if (this.rows !== rows) {
+      const known = new Set(this.rows.map(({ id }) => id));
+      const seen = rows.findIndex(({ id }) => known.has(id));
+      this.received += rows.slice(seen + 1).filter(({ id }) => !known.has(id)).length;
+      this.gaps += Number(seen < 0 && rows.length >= FIRST_EVENTS);
       this.rows = rows;
       this.problem = undefined;
       redraw();

@@ -4,20 +4,20 @@
 // only forwards, so `from` has the start of each page up to the present one.
 
 import { getJson, toProblem, withQuery } from "./api.js";
-import { askForEvent, askToConfirm, change } from "./dialogs.js";
-import { addressOf, h, redraw } from "./dom.js";
-import { dateTime, duration, preview, sentence } from "./format.js";
-import { Payload } from "./payload.js";
+import { announce, askForEvent, change, showPlanDialog } from "./dialogs.js";
+import { addressOf, h } from "./dom.js";
+import { drawFacts, drawPanel, watch } from "./event_panel.js";
+import { dateTime, duration, exactTime, preview } from "./format.js";
 import { parsePlace } from "./place.js";
 import { Resource } from "./resource.js";
-import { command, empty, facts, loaded, patternField, table } from "./widgets.js";
+import { command, empty, loaded, pager, patternField, table } from "./widgets.js";
 
 const PAGE_ROWS = 50;
 const REQUESTS_MAX = 16; // for one page: with a rare pattern, most answers are empty
 const PAUSE_MS = 2000;
 
 /** @typedef {{timers: Timer[], next: string | null}} Page */
-/** @typedef {{timer: Timer, payload: Payload}} Opened */
+/** @typedef {{event: Timer, payload: import("./payload.js").Payload}} Opened */
 
 /** @param {string} id */
 function pathOf(id) {
@@ -45,20 +45,17 @@ async function loadPage(namespace, from, signal) {
   return page;
 }
 
-/**
- * @param {string} id
- * @param {AbortSignal} signal
- * @returns {Promise<Opened>}
- */
-async function loadTimer(id, signal) {
-  const timer = await getJson(pathOf(id), signal).catch((error) => {
-    if (toProblem(error).status !== 404) {
+/** @param {string} id */
+function watchTimer(id) {
+  let isNew = true;
+  return watch(pathOf(id), (path, signal) => getJson(path, signal).catch((error) => {
+    if (!isNew || toProblem(error).status !== 404) {
       throw error;
     }
     // A new timer may not have reached this node yet.
-    return getJson(withQuery(pathOf(id), { linearizable: "true" }), signal);
-  });
-  return { timer, payload: new Payload(timer) };
+    isNew = false;
+    return getJson(withQuery(path, { linearizable: "true" }), signal);
+  }));
 }
 
 /** @param {string} id of a timer */
@@ -71,7 +68,7 @@ function linkToEvent(id) {
 /** @param {Timer} timer */
 function drawDue({ due }) {
   const leftMs = Date.parse(due) - Date.now();
-  return h("div.due", {}, h("time", { title: due }, dateTime(due)), leftMs > -PAUSE_MS * 2
+  return h("div.due", {}, h("time", {}, dateTime(due)), leftMs > -PAUSE_MS * 2
     ? h("span.muted", {}, leftMs < 1000 ? "now" : `in ${duration(leftMs)}`)
     : h("span.warn.tinted", {}, `${duration(-leftMs)} overdue`));
 }
@@ -83,8 +80,6 @@ class TimersView {
   page;
   /** @type {Resource<Opened> | undefined} */
   opened;
-  /** @type {{timer: Timer, cancelled: boolean} | undefined} */
-  outcome;
 
   /** @param {URLSearchParams} parameters */
   navigate(parameters) {
@@ -95,12 +90,10 @@ class TimersView {
     if (!this.page || listed !== this.addressWith({ id: "" })) {
       this.page?.close();
       this.page = new Resource((signal) => loadPage(pattern, from.at(-1) ?? "", signal), PAUSE_MS);
-      this.outcome = undefined;
       scrollTo(0, 0);
     }
     this.opened?.close();
-    this.opened = id ? new Resource((signal) => loadTimer(id, signal)) : undefined;
-    this.outcome = id ? undefined : this.outcome;
+    this.opened = id ? watchTimer(id) : undefined;
   }
 
   fields() {
@@ -121,15 +114,18 @@ class TimersView {
   /** @param {Timer} timer */
   askToCancel(timer) {
     const apply = async () => {
-      const answer = await change(pathOf(timer.id), { method: "DELETE" }, "It may be cancelled");
-      this.outcome = { timer, cancelled: (await answer.json()).cancelled };
+      const { body } = await change(pathOf(timer.id), { method: "DELETE" });
+      const name = h("bdi", {}, timer.namespace);
       this.page?.refresh();
-      if (this.opened) {
+      if (this.state.id === timer.id) {
         location.replace(this.addressWith({ id: "" }));
       }
-      redraw();
+      return body.cancelled
+        ? announce("good", "Cancelled the timer of ", name, ". Its event will never appear.")
+        : announce("warn", "Too late: the timer of ", name,
+          " is no longer waiting. It has fired, or was erased. ", linkToEvent(timer.id));
     };
-    askToConfirm("Cancel this timer?", "Cancel the timer", async () => ({
+    showPlanDialog("delete-dialog", "Cancel this timer?", "Cancel the timer", async () => ({
       effects: [
         h("span", {}, "It is due at ", dateTime(timer.due), " in ", h("bdi", {}, timer.namespace),
           "."),
@@ -137,19 +133,6 @@ class TimersView {
       ],
       apply,
     }));
-  }
-
-  drawOutcome() {
-    if (!this.outcome) {
-      return undefined;
-    }
-    const { timer, cancelled } = this.outcome;
-    const name = h("bdi", {}, timer.namespace);
-    const marks = { role: "status", tabindex: -1, "data-focus": `outcome of ${timer.id}` };
-    return cancelled
-      ? h("p.banner.good", marks, "Cancelled the timer of ", name, ". Its event will never appear.")
-      : h("p.banner.warn", marks, "Too late: the timer of ", name,
-        " is no longer waiting. It has fired, or was erased. ", linkToEvent(timer.id));
   }
 
   /** @param {Page} page */
@@ -163,8 +146,9 @@ class TimersView {
         "A timer is an event that appears later. A token sees only the timers that it may read.",
         command("weir produce -n /mail/7 -d hello --delay 15m"));
     }
-    return table([["Namespace and data", "fill"], ["Due", "number"], ["", "number.wide"]],
+    return table([["Namespace and data", "fill"], ["Due", "number"], ["", "number"]],
       timers.map((timer) => [
+        timer.id,
         h("a.titled", { href: this.addressWith({ id: timer.id }) },
           h("strong", {}, timer.namespace), h("span.mono.muted", {}, preview(timer, 200))),
         drawDue(timer),
@@ -178,31 +162,22 @@ class TimersView {
   drawPager() {
     const { from } = this.state;
     const next = this.page?.value?.next;
-    /** @type {(id: string, label: string, starts: string[] | false) => Element} */
-    const link = (id, label, starts) =>
-      h("a", { id, href: starts && this.addressWith({ from: starts, id: "" }) }, label);
-    return (from.length > 0 || next) &&
-      h("div.pager", { role: "navigation", "aria-label": "Pages" },
-        link("soonest", "« Soonest", from.length > 0 && []),
-        link("sooner", "‹ Sooner", from.length > 0 && from.slice(0, -1)),
-        link("later", "Later ›", next ? [...from, next] : false));
+    /** @param {string[]} starts */
+    const at = (starts) => this.addressWith({ from: starts, id: "" });
+    return (from.length > 0 || next) && pager(
+      ["soonest", "« Soonest", from.length > 0 && at([])],
+      ["sooner", "‹ Sooner", from.length > 0 && at(from.slice(0, -1))],
+      ["later", "Later ›", next ? at([...from, next]) : false]);
   }
 
   /** @param {Opened} opened */
-  drawTimer({ timer, payload }) {
-    const attributes = Object.entries(timer.attributes ?? {});
+  drawTimer({ event: timer, payload }) {
     return h("div.sections", {},
-      facts([
+      ...drawFacts(timer, [
         ["Namespace", timer.namespace],
-        ["Id", timer.id],
-        ["Due", timer.due],
+        ["Due", exactTime(timer.due)],
         ["Number", timer.numbered && "the next, when it fires"],
-        ["Time to live", timer.ttl_ms !== undefined && duration(timer.ttl_ms)],
-        ["Parent", timer.parent &&
-          h("a", { href: addressOf("events", { id: timer.parent }) }, timer.parent)],
-      ]),
-      attributes.length > 0 && h("div", {}, h("h3", {}, "Attributes"), facts(attributes.map(
-        ([key, value]) => [key, typeof value === "string" ? value : JSON.stringify(value)]))),
+      ], (id) => addressOf("events", { id })),
       timer.cut ? h("p.muted", {}, "This token may not read the data and the attributes.")
         : payload.draw(timer.id),
       h("div.actions", {},
@@ -210,14 +185,12 @@ class TimersView {
   }
 
   /** @param {Resource<Opened>} opened */
-  drawPanel(opened) {
+  drawOpened(opened) {
     const { id } = this.state;
-    return h("section.card.panel", { id: "timer", tabindex: -1, "data-focus": id },
-      h("header", {},
-        h("h2", {}, "Timer"), h("a", { id: "back", href: this.addressWith({ id: "" }) }, "Close")),
-      opened.problem?.status === 404
-        ? empty("This timer is not waiting", sentence(opened.problem.message), " ", linkToEvent(id))
-        : loaded(opened, "this timer", (value) => this.drawTimer(value)));
+    return drawPanel("Timer", id, this.addressWith({ id: "" }), opened.problem?.status === 404
+      ? empty("This timer is not waiting", "It has fired, or was cancelled or erased. ",
+        linkToEvent(id))
+      : loaded(opened, "this timer", (value) => this.drawTimer(value)));
   }
 
   draw() {
@@ -227,11 +200,10 @@ class TimersView {
         h("h1", {}, "Timers"),
         patternField((pattern) => location.assign(addressOf("timers", { pattern }))),
         h("button.primary", { id: "produce", onclick: () => askForEvent("15m") }, "Set a timer…")),
-      this.drawOutcome(),
       h(opened ? "div.split" : "div", {},
         h("section.card.tail", { "aria-label": "Timers, the soonest first" },
           page && loaded(page, "these timers", (value) => this.drawRows(value)), this.drawPager()),
-        opened && this.drawPanel(opened)),
+        opened && this.drawOpened(opened)),
     ];
   }
 }

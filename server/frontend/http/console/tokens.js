@@ -3,7 +3,9 @@
 import { Problem, getLines } from "./api.js";
 import { askForToken, changeEverywhere, fillForm, linesOf, showPlanDialog } from "./dialogs.js";
 import { h } from "./dom.js";
-import { drawLogins } from "./logins.js";
+import { dateTime } from "./format.js";
+import { described, drawLogins } from "./logins.js";
+import { parsePlace } from "./place.js";
 import { Resource } from "./resource.js";
 import { FLAGS, LISTS, describeRights, drawExpiry } from "./rights.js";
 import { command, empty, loaded, rowActions, table } from "./widgets.js";
@@ -20,19 +22,32 @@ function pathOf(name) {
 }
 
 /**
+ * Gives a typed date the browser's time zone, because the node would read it in its own.
+ * @param {string} text
+ */
+function withZone(text) {
+  return (/[-:]/.test(text) && parsePlace(text)?.text) || text;
+}
+
+/** @param {Token} [token] */
+function expiryOf(token) {
+  return token?.expires ? dateTime(token.expires) : "never";
+}
+
+/**
  * @param {Token} [token]
  * @returns {() => Rights} reads the rights in the form
  */
 function prepareForm(token) {
   const form = fillForm("rights-dialog", {
     holder: token?.name ?? "",
-    expires: token?.expires ?? "never",
+    expires: expiryOf(token),
     ...Object.fromEntries(LISTS.map((key) => [key, token?.[key]?.join("\n") ?? ""])),
     ...Object.fromEntries(FLAGS.map((key) => [key, token?.[key] ?? false])),
   });
   form.holder.disabled = Boolean(token);
   return () => Object.fromEntries([
-    ...LISTS.map((key) => [key, linesOf(form[key].value)]),
+    ...LISTS.map((key) => [key, linesOf(form[key].value, token?.[key])]),
     ...FLAGS.map((key) => [key, form[key].checked]),
   ]);
 }
@@ -50,17 +65,17 @@ function send(method, path, parameters) {
 /** @param {() => void} done */
 function askToAdd(done) {
   const readRights = prepareForm();
-  showPlanDialog("rights-dialog", "Add a token", async (field) => {
-    const path = pathOf(field("holder").trim());
+  showPlanDialog("rights-dialog", "Add a token", "Save", async (field) => {
+    const path = pathOf(field("holder"));
     const rights = readRights();
-    const expires = field("expires").trim();
+    const expires = field("expires");
     return {
       effects: [
         `Rights: ${describeRights(rights)}`,
         `Expires: ${expires}`,
         rights.admin && h("span.warn.tinted", {}, "It may do everything, even remove all events."),
       ],
-      apply: () => send("POST", path, { ...rights, expires }).finally(done),
+      apply: () => send("POST", path, { ...rights, expires: withZone(expires) }).finally(done),
     };
   });
 }
@@ -73,17 +88,17 @@ function askToAdd(done) {
 function askToEdit(token, done) {
   const readRights = prepareForm(token);
   const before = JSON.stringify(readRights());
-  showPlanDialog("rights-dialog", "Edit a token", async (field) => {
+  showPlanDialog("rights-dialog", "Edit a token", "Save", async (field) => {
     const path = pathOf(token.name);
     const rights = readRights();
-    const expires = field("expires").trim();
+    const expires = field("expires");
     const hasNewRights = JSON.stringify(rights) !== before;
-    const hasNewExpiry = expires !== (token.expires ?? "never");
+    const hasNewExpiry = expires !== expiryOf(token);
     if (!hasNewRights && !hasNewExpiry) {
       throw new Problem(400, "You have not changed anything");
     }
     const changes = [
-      hasNewExpiry && { part: "expiry", parameters: { expires } },
+      hasNewExpiry && { part: "expiry", parameters: { expires: withZone(expires) } },
       hasNewRights && { part: "rights", parameters: rights },
     ].flatMap((found) => found || []);
     // A token for URLs must expire, so it has to lose that right before it can lose its expiry.
@@ -114,7 +129,7 @@ function askToEdit(token, done) {
  * @param {() => void} done
  */
 function askToDelete(token, done) {
-  showPlanDialog("delete-dialog", `Delete the token ${token.name}`, async () => {
+  showPlanDialog("delete-dialog", `Delete the token ${token.name}`, "Delete", async () => {
     const path = pathOf(token.name);
     return {
       effects: [
@@ -134,8 +149,8 @@ function askToDelete(token, done) {
 function drawList(tokens, done) {
   return table([["Name and rights", "fill"], ["Expires", ""], ["", "number"]],
     tokens.map((token) => [
-      h("div.described", {},
-        h("strong", {}, token.name), h("span.mono.muted", {}, describeRights(token))),
+      token.name,
+      described(token.name, describeRights(token)),
       drawExpiry(token),
       rowActions(token.name, () => askToEdit(token, done), () => askToDelete(token, done)),
     ]));

@@ -122,6 +122,7 @@
 /**
  * @typedef {object} Consumer
  * @property {string} client
+ * @property {number} number
  * @property {number} actor
  * @property {number} in_flight
  * @property {number} attached_ms

@@ -1,5 +1,6 @@
 // The building blocks that several views use.
 
+import { storedToken } from "./api.js";
 import { askForToken } from "./dialogs.js";
 import { h } from "./dom.js";
 import { conceal, sentence } from "./format.js";
@@ -42,14 +43,21 @@ export function facts(pairs) {
 
 /**
  * @param {[string, string][]} columns the title and the classes of each column
- * @param {Child[][]} rows
+ * @param {Child[][]} rows each begins with a key that identifies it, and then has its cells
  */
 export function table(columns, rows) {
   const titles = columns.map(([title, kind]) => h(`th.${kind}`, { scope: "col" }, title));
   return h("table", {},
     h("thead", {}, h("tr", {}, ...titles)),
-    h("tbody", {}, ...rows.map((cells) => h("tr", {},
-      ...cells.map((cell, index) => h(`td.${columns[index][1]}`, {}, cell))))));
+    h("tbody", {}, ...rows.map(([key, ...cells]) => h("tr", { "data-key": String(key) },
+      ...columns.map(([title, kind], index) =>
+        h(`td.${kind}`, { "data-title": title }, cells[index]))))));
+}
+
+/** @param {...[string, string, string | false]} links the id, the label and the address of each */
+export function pager(...links) {
+  return h("div.pager", { role: "navigation", "aria-label": "Pages" },
+    ...links.map(([id, label, href]) => h("a", { id, href }, label)));
 }
 
 /**
@@ -72,6 +80,11 @@ export function empty(title, ...advice) {
   return h("div.empty", {}, h("strong", {}, title), h("p", {}, ...advice));
 }
 
+/** Explains that a list may be incomplete, and so does not claim that nothing exists. */
+export function tokenHint(rule = "A token sees only the events that it may read.") {
+  return storedToken() && ` ${rule}`;
+}
+
 /** @param {string} text */
 export function command(text) {
   return h("code.command", {}, text);
@@ -85,9 +98,9 @@ export function loading() {
  * @param {import("./api.js").Problem} problem
  * @param {string} subject names the data that is missing, such as "the metrics"
  */
-export function failure(problem, subject) {
+export function failure(problem, subject, right = "read") {
   if (problem.needsToken) {
-    return empty(`You need a token that may read ${subject}`, sentence(problem.message),
+    return empty(`You need a token that may ${right} ${subject}`, sentence(problem.message),
       h("button", { onclick: askForToken }, "Enter a token"));
   }
   return empty(`Could not load ${subject}`, sentence(problem.message),
@@ -101,10 +114,10 @@ export function failure(problem, subject) {
  * @param {string} subject
  * @param {(value: T) => Child} draw
  */
-export function loaded({ value, problem }, subject, draw) {
+export function loaded({ value, problem }, subject, draw, right = "read") {
   // While the node is unreachable, old data stays under the page's warning.
   if (problem && (value === undefined || problem.status !== 0)) {
-    return failure(problem, subject);
+    return failure(problem, subject, right);
   }
   return value === undefined ? loading() : draw(value);
 }
