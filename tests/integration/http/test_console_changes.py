@@ -22,6 +22,16 @@ FAIL_NEXT_WRITE = """{
     };
 }"""
 
+# Answers the next probe in place of a proxy whose node is restarting.
+FAIL_NEXT_PROBE = """{
+    const real = fetch;
+    window.fetch = async (path, options) => {
+        if (path !== "livez") return real(path, options);
+        window.fetch = real;
+        return new Response("<p>No</p>", {status: 502});
+    };
+}"""
+
 
 def produce(browser: Browser, namespace: str, **fields: str) -> None:
     browser.click("#produce")
@@ -92,6 +102,13 @@ def a_produce_that_was_cancelled_on_its_way_is_stored_once(folder: str) -> None:
             produce(browser, namespace, **fields)
             browser.wait_for("#notice .good", f"{namespace}.")
             expect_equal(count(namespace), 2, "the same event, produced again on purpose")
+        line.plan(then=WITHHELD_ANSWER)
+        give_up("/unprobed")
+        line.plan()
+        browser.evaluate(FAIL_NEXT_PROBE)
+        produce(browser, "/unprobed")
+        browser.wait_for("#notice .good", "/unprobed, once")
+        browser.wait_for(".panel", "/unprobed")
         line.plan(then=WITHHELD_ANSWER)
         give_up("/edited", data="one")
         line.plan()

@@ -141,7 +141,7 @@ function handleKey(event) {
   if (event.repeat && event.key === "Enter" && !target.closest("textarea")) {
     event.preventDefault();
   }
-  if (event.ctrlKey || event.metaKey || event.altKey || target.closest("input, dialog")) {
+  if (event.ctrlKey || event.metaKey || event.altKey || find("input:focus, dialog[open]")) {
     return;
   }
   const numbered = VIEWS[Number(event.key) - 1];

@@ -6,7 +6,7 @@ import { Problem, request, toProblem, withQuery } from "./api.js";
 const FIRST_ATTEMPT_MS = 20_000;
 const REPEAT_MS = 10_000;
 const PAUSE_MS = 300;
-const LASTING = [400, 401, 403, 409, 412, 413, 501];
+const LASTING = [400, 401, 403, 412, 413, 501];
 
 /**
  * @typedef {object} Produce
@@ -45,11 +45,11 @@ export async function produceOnce(path, data, needsMajority, closed) {
   const probe = await fetch("livez", { signal: abortAfter(REPEAT_MS, closed) });
   // It is empty behind a balancer, or if the node is too old for tags.
   let node = needsMajority ? "" : probe.headers.get("Weir-Node") ?? "";
-  const hasTag = node !== "";
   const lane = Array.from(crypto.getRandomValues(new Uint32Array(4)),
     (word) => word.toString(16).padStart(8, "0")).join("");
   const content = `${path} ${data}`;
   const produce = doubts.get(content) ?? { lane, attempt: 0, first: 0, sent: [] };
+  const hasTag = node !== "" || (!needsMajority && doubts.has(content));
   // Bytes are sent without a Content-Type, which would become an attribute.
   const body = new TextEncoder().encode(data);
   let deadline = produce.earlier ? performance.now() + REPEAT_MS : Infinity, cause = "";
@@ -88,7 +88,7 @@ export async function produceOnce(path, data, needsMajority, closed) {
       if (!produce.earlier) {
         throw error;
       }
-      if (!(hasTag || needsMajority) || type === "unsettled") {
+      if (!(hasTag || needsMajority) || type === "unsettled" || status === 409) {
         doubts.delete(content);
         throw new Problem(0, `The event may be stored: look before you try again (${cause})`);
       }
