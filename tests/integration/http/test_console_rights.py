@@ -10,12 +10,13 @@ from harness.weir_test import Server, expect, expect_equal, main, slow_test, wai
 
 
 def log_in(browser: Browser, server: Server, view: str, *rights: str) -> None:
-    """Opens the view in a new tab, with a new token."""
+    """Loads the view with a new token, which is stored first to spare a reload."""
     token = administer(server, "access", "add", f"t{os.urandom(4).hex()}", *rights, "-q")
     administer(server, "access", "on")
-    browser.new_tab()
+    browser.open(f"http://127.0.0.1:{server.port}/console/style.css")
+    browser.wait_for("pre")
+    browser.evaluate(f"sessionStorage.setItem('weir-token', '{token}')")
     visit(browser, server, view)
-    enter(browser, "token", token)
     browser.wait_for("button", "Forget token")
 
 
