@@ -6,8 +6,17 @@ import signal
 from harness.balancer import BAD_GATEWAY, LOST_REQUEST, WITHHELD_ANSWER, Balancer
 from harness.browser import Browser, visible
 from harness.cluster import Cluster
-from harness.console import administer, confirm, enter, expect_no_errors, park, set_timer
-from harness.console import visit, wait_for_texts, wait_until_closed
+from harness.console import (
+    administer,
+    confirm,
+    enter,
+    expect_no_errors,
+    park,
+    set_timer,
+    visit,
+    wait_for_texts,
+    wait_until_closed,
+)
 from harness.http_requests import ask, post
 from harness.weir_test import Server, expect, expect_equal, main, slow_test, wait_until
 

@@ -4,8 +4,15 @@
 import os
 
 from harness.browser import Browser
-from harness.console import administer, confirm, enter, expect_no_errors, park, visit
-from harness.console import wait_for_texts
+from harness.console import (
+    administer,
+    confirm,
+    enter,
+    expect_no_errors,
+    park,
+    visit,
+    wait_for_texts,
+)
 from harness.weir_test import Server, expect, expect_equal, main, slow_test, wait_until
 
 

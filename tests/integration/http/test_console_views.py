@@ -6,11 +6,18 @@ import re
 
 from harness.browser import Browser, visible
 from harness.cluster import Cluster
-from harness.console import administer, confirm, enter, expect_no_errors, park, set_timer
-from harness.console import visit, wait_for_texts
+from harness.console import (
+    administer,
+    confirm,
+    enter,
+    expect_no_errors,
+    park,
+    set_timer,
+    visit,
+    wait_for_texts,
+)
 from harness.http_requests import ask, post
 from harness.weir_test import Server, expect, expect_equal, main, slow_test
-
 
 # Adds the alarm that a node raises only after a minute.
 ADD_ALARM = """{
