@@ -11,6 +11,7 @@
 #include "client-cli/common/read_options.h"
 #include "client-cli/common/status_text.h"
 #include "client-cli/common/views.h"
+#include "proto/model/requests/error_text.h"
 #include "proto/text/calendar.h"
 
 enum { LEADER_TIMEOUT_MS = 6000 }; // lets it hear "no leader" from two nodes
@@ -206,7 +207,8 @@ static int submit_cancel(const struct cli *cli, struct weir *weir, const struct 
         return status;
     }
     if (produced.err != 0) {
-        cli_say("%s", produced.text);
+        cli_say("the cancel has failed, so a waiting timer will still fire: %s",
+                error_text_without_outcome(produced.text));
         return produced.err == WEIR_ERR_BUSY ? STATUS_TIMED_OUT : cli_status(produced.err);
     }
     *is_cancelled_out = produced.parts[0].removed > 0;
