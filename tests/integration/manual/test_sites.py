@@ -100,14 +100,14 @@ class Store:
         self.folder, self.name, self.node = Path(folder, name), name, node
         self.line = LossyLine(node)
         self.env = {"PATH": PATH, "no_proxy": "*", **({"WEIR_TOKEN": token} if token else {})}
-        self.pallets, self.celsius, self.alarms = 0, None, []
+        self.pallets, self.celsius, self.alarms, self.first_line = 0, None, [], None
         self.readings, self.scanners, self.services = 0, [], {}
         self.folder.mkdir()
         script = APPLICATION.replace(f"localhost:{PORTS[name]}", f"127.0.0.1:{self.line.port}")
         if token:
             for program in ("mosquitto_pub", "curl"):
                 options = re.search(rf"`{program}` as `(.*?)`", PAGE)[1].replace("TOKEN", token)
-                script = script.replace(f"exec {program}", f"exec {program} {options}")
+                script = script.replace(f" {program} ", f" {program} {options} ")
         subprocess.run(["bash", "-e", "-c", script], cwd=self.folder, check=True)
         self.thermometer = self.start("./thermometer", stdin=subprocess.PIPE)
         self.gate = self.start("./gate", stdin=subprocess.PIPE)
@@ -116,10 +116,10 @@ class Store:
         return Process([program, self.name, *arguments], self.env, stdin, self.folder)
 
     def start_service(self, service):
-        """The projection is the report's, without `--once`."""
+        """The projection is the report's of the stock, without `--once`."""
         if service == "projection":
-            line = re.search(r"(?m)^weir project .*", FILES["report"])[0].replace(" --once", "")
-            words = ["sh", "-c", f". ./store.sh; exec {line}", "sh", self.name]
+            line = re.search(r"weir project .*", FILES["report"])[0].replace(" --once", "")
+            words = ["sh", "-c", f". ./store.sh; table=stock; exec {line}", "sh", self.name]
             self.services[service] = Process(words, self.env, cwd=self.folder)
         else:
             self.services[service] = self.start("./worker")
@@ -143,6 +143,7 @@ class Store:
         if celsius > -15:
             self.alarms.append(f"{self.name} was too warm at {time}")
         line = json.dumps({"time": time, "celsius": celsius}) + "\n"
+        self.first_line = self.first_line or line
         self.thermometer.popen.stdin.write(line.encode())
 
     def count(self, pallets):
@@ -178,11 +179,11 @@ class Store:
         self.wait(lambda: set(self.read("alarms")) >= set(self.alarms), "the alarms")
         self.wait(lambda: self.stock().get(self.name) == self.pallets, f"{self.pallets} pallets")
 
-    def settle(self, chance):
-        """mosquitto_pub lets a line overtake its queue while it connects. Then the older reading
-        would be the current one, so the last lines come when both sensors are connected."""
+    def settle(self):
+        """Ends the day with a stale reading. mosquitto_pub exits only if its last line is the last
+        to be answered, so both sensors get that line when they are connected."""
         self.wait_for_own_results()
-        self.measure(chance.randint(-25, -5))
+        self.thermometer.popen.stdin.write(self.first_line.encode())
         self.count(1)
         self.wait_for_own_results()
 
@@ -225,8 +226,8 @@ def three_stores(folder, members=3, numbers=(1, 2, 3), has_tokens=False):
         tokens = make_tokens(cluster) if has_tokens else collections.defaultdict(str)
         stores = [Store(folder, name, cluster[n], tokens[name]) for name, n in zip(PORTS, numbers)]
         try:
-            for store in stores:  # mosquitto_pub reconnects, but its first connection must succeed
-                store.measure(-20)
+            for store in stores:
+                store.measure(-30)
                 store.count(1)
                 store.wait(lambda s=store: s.read("temperature") and s.read("pallets"), "sensors")
             yield cluster, stores
@@ -247,10 +248,10 @@ def expect_right_results(cluster, stores):
         for name, service in store.services.items():
             expect(service.is_running(), f"the {name} of {store.name} has ended")
             service.kill()
-        expect(len(store.read("temperature")) > store.readings, "no reading was stored twice")
+        later = [line for line in store.read("temperature") if line != store.first_line.strip()]
+        expect(len(later) > len(set(later)), "no lost answer has doubled a reading")
     cluster.wait_equal(SECONDS)
-    expected = [f"{store.name} has {store.pallets} pallets" for store in stores]
-    expected += [f"/stores/{store.name}/temperature is {store.celsius}" for store in stores]
+    expected = [f"{s.name} has {s.pallets} pallets at {s.celsius} degrees" for s in stores]
     expected += [alarm for store in stores for alarm in store.alarms]
     for store in stores:
         report = store.start("./report")
@@ -283,7 +284,7 @@ def have_a_bad_day(cluster, stores, chance, sides, crashes):
         store.crash(parts)
         store.work(chance)
     for store in stores:
-        store.settle(chance)
+        store.settle()
 
 
 def have_random_days(cluster, stores, cuts, count):
