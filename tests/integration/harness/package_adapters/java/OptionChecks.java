@@ -98,7 +98,8 @@ final class OptionChecks {
 
   private static void tellsOfCancelledTimers(WeirClient client) {
     var later = ProduceOptions.defaults().delay(Duration.ofHours(1)).key("produce");
-    var parts = List.of(Part.append("/t", List.of(NewEvent.text(""))).delay(Duration.ofHours(1)));
+    var now = Part.append("/t", List.of(NewEvent.text("")));
+    var parts = List.of(now.delay(Duration.ofHours(1)), now);
     String first = client.produce("/t", later, NewEvent.text("")).timer().orElseThrow();
     String second = client.transact("transaction", parts).parts().get(0).timer().orElseThrow();
     Produced repeat = client.produce("/t", later, NewEvent.text(""));
