@@ -167,8 +167,8 @@ struct packet_connack {
 
 // These append one packet, or return ERR_MEMORY and leave `out` as it was. `why` may be NULL, and
 // need not be valid UTF-8. 3.1.1 has no DISCONNECT from a server, so nothing is appended for it.
-// The same holds for its CONNACK if 3.1.1 lacks the code or the node is unavailable, and for a
-// packet that exceeds the receiver's maximum even without its reason.
+// The same holds for its CONNACK if 3.1.1 lacks the code or the node is unavailable or busy, and
+// for a packet that exceeds the receiver's maximum even without its reason.
 int packet_append_connack(struct buffer *out, const struct packet_receiver *receiver,
                           const struct packet_connack *connack) MUST_CHECK;
 // PUBACK, PUBREC or PUBCOMP. 3.1.1 drops the code.

@@ -92,8 +92,8 @@ static int append_answer(struct buffer *out, const struct packet_receiver *recei
 }
 
 // Returns false if 3.1.1 has no such code. The server then sends no CONNACK [MQTT-3.2.2-6].
-// CODE_UNAVAILABLE is left out, because a node is so at each start. mosquitto_pub takes a refusal
-// as final and drops its queued messages, whereas it tries again after a closed connection.
+// CODE_UNAVAILABLE and CODE_BUSY are left out, because they pass. mosquitto_pub takes a refusal as
+// final and drops its queued messages, whereas it tries again after a closed connection.
 static bool connack_code_311(enum mqtt_code code, uint8_t *code_out)
 {
     static const uint8_t CODES[][2] = {
@@ -101,7 +101,6 @@ static bool connack_code_311(enum mqtt_code code, uint8_t *code_out)
         {CODE_UNSUPPORTED_VERSION, 1},
         {CODE_INVALID_CLIENT_ID, 2},
         {CODE_UNSPECIFIED, 3},
-        {CODE_BUSY, 3},
         {CODE_IMPLEMENTATION_ERROR, 3},
         {CODE_QUOTA_EXCEEDED, 3},
         {CODE_BAD_PASSWORD, 4},

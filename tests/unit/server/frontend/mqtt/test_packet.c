@@ -257,7 +257,8 @@ START_TEST(connack_announces_the_limits_or_translates_its_code)
     } CASES[] = {
         {CODE_UNSUPPORTED_VERSION, "20020001"},
         {CODE_INVALID_CLIENT_ID, "20020002"},
-        {CODE_BUSY, "20020003"},
+        {CODE_QUOTA_EXCEEDED, "20020003"},
+        {CODE_BUSY, ""},
         {CODE_UNAVAILABLE, ""},
         {CODE_SHUTTING_DOWN, ""},
         {CODE_BAD_PASSWORD, "20020004"},
