@@ -118,7 +118,8 @@ class Store:
     def start_service(self, service):
         """The projection is the report's of the stock, without `--once`."""
         if service == "projection":
-            line = re.search(r"weir project .*", FILES["report"])[0].replace(" --once", "")
+            line = re.search(r"(?s)(weir project .*?) \|\|", FILES["report"])[1]
+            line = line.replace(" --once", "")
             words = ["sh", "-c", f". ./store.sh; table=stock; exec {line}", "sh", self.name]
             self.services[service] = Process(words, self.env, cwd=self.folder)
         else:
@@ -319,6 +320,25 @@ def a_store_with_a_token_starts_during_a_cut_and_survives_crashes(folder):
         stores[0].crash(["node"])
         start_services(stores)
         have_a_bad_day(cluster, stores, chance, ([1], [2, 3]), [CRASHES, ["worker"], []])
+
+
+@test
+def malformed_lines_stop_neither_the_worker_nor_the_report(folder):
+    with Cluster(folder, 1) as cluster:
+        store = Store(folder, "north", cluster[1], None)
+        with contextlib.closing(store.line):
+            store.start_service("worker")
+            store.thermometer.popen.stdin.write(b'ERR\n7\n{"celsius":-20}\n')
+            store.gate.popen.stdin.write(b"ERR\n\n")
+            store.measure(-9)
+            store.count(2)
+            store.finish_input()
+            store.wait(lambda: store.read("alarms") and store.is_worker_done(), "the worker")
+            report = store.start("./report")
+            expect_equal(report.wait(SECONDS), 0, "the exit status of the report")
+        expected = ["north has 2 pallets at -9 degrees", *store.alarms]
+        expect_equal(report.stdout.lines(), expected, "the report")
+        expect("/stores/north/pallets" in report.stderr.text(), "no skipped event is named")
 
 
 @slow_test
