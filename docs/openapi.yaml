@@ -631,8 +631,8 @@ paths:
       summary: Cancel a timer
       description: >-
         Needs a majority, and the right to produce to the timer's namespace. It can be repeated
-        safely: a cancelled timer is remembered until ten minutes after its due time. After 503 a
-        waiting timer still fires, and after 520 it may.
+        safely: a cancelled timer is remembered until ten minutes after its due time. After 520 the
+        timer may or may not fire. After 503 it fires unless an earlier cancel takes effect.
       parameters:
         - $ref: "#/components/parameters/wait-for"
         - $ref: "#/components/parameters/timeout"

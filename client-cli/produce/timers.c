@@ -207,7 +207,8 @@ static int submit_cancel(const struct cli *cli, struct weir *weir, const struct 
         return status;
     }
     if (produced.err != 0) {
-        cli_say("the cancel has failed, so a waiting timer will still fire: %s",
+        cli_say("this cancel has failed, so a waiting timer will still fire unless an earlier "
+                "cancel takes effect: %s",
                 error_text_without_outcome(produced.text));
         return produced.err == WEIR_ERR_BUSY ? STATUS_TIMED_OUT : cli_status(produced.err);
     }

@@ -248,19 +248,18 @@ static void answer_cancel(struct http *http, bool is_cancelled)
 }
 
 // The texts of the leader and the router speak of events that are stored, and not of a cancel.
+// An earlier cancel whose outcome was unknown can take effect after this one is refused.
 static void refuse_cancel(struct http *http, enum wire_error code, struct bytes cause)
 {
-    struct reason given, text;
+    static const char UNKNOWN[] = "the timer may or may not be cancelled, so it may still fire: "
+                                  "cancel it again to find out";
+    static const char FAILED[] = "this cancel has failed, so a waiting timer will still fire "
+                                 "unless an earlier cancel takes effect: ";
+    struct reason given;
+    char text[sizeof FAILED + sizeof given.text];
     reason_set(&given, 0, "%.*s", (int)cause.length, (const char *)cause.data);
-    if (code == WIRE_UNKNOWN_OUTCOME) {
-        reason_set(&text, 0,
-                   "the timer may or may not be cancelled, so it may still fire: cancel it again "
-                   "to find out");
-    } else {
-        reason_set(&text, 0, "the cancel has failed, so a waiting timer will still fire: %s",
-                   error_text_without_outcome(given.text));
-    }
-    http_answer_error(http, code, bytes_of_text(text.text));
+    snprintf(text, sizeof text, "%s%s", FAILED, error_text_without_outcome(given.text));
+    http_answer_error(http, code, bytes_of_text(code == WIRE_UNKNOWN_OUTCOME ? UNKNOWN : text));
 }
 
 void http_timer_cancel_take(struct http *http, struct session_item *item)

@@ -149,7 +149,7 @@ def other_writes_show_that_they_wait_and_that_their_outcome_is_unknown(folder: s
 
 
 @slow_test
-def a_timer_that_cannot_be_cancelled_will_still_fire(folder: str) -> None:
+def a_refused_cancel_does_not_rule_out_an_earlier_one(folder: str) -> None:
     with Cluster(folder, 3) as cluster, Browser(folder) as browser:
         node = cluster[wait_until(lambda: leader_at(cluster[1]), "a leader", 60)]
         doubted, _ = (set_timer(node, namespace) for namespace in ("/doubted", "/mail"))
@@ -164,9 +164,10 @@ def a_timer_that_cannot_be_cancelled_will_still_fire(folder: str) -> None:
         expect(wanted in answer.json()["detail"], "the wrong outcome", answer)
         wait_until(lambda: leader_at(node) is None, "no leader", 60)
         confirm(browser, "/mail")
-        browser.wait_for(".form-error", "will still fire", 60)
+        browser.wait_for(".form-error", "will still fire unless an earlier cancel takes effect", 60)
         [error] = browser.texts(".form-error")
         expect("stored" not in error and "voters" in error, "the cause is wrong or missing", error)
+        expect("..." not in error, "the cause is cut", error)
         expect_no_errors(browser)
 
 

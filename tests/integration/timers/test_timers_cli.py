@@ -258,7 +258,7 @@ def a_producer_cancels_a_timer_whose_event_it_may_not_read(folder):
     expect("secret" not in shown.stdout and "may not read" in shown.stderr, "it is shown", shown)
     expect_equal([t["data"] for t in listed(server, env=reader)], ["secret"])
     denied = server.weir("timers", "cancel", timer, env=reader, status=FAILED)
-    expect_words(denied.stderr, "right to produce", "will still fire")
+    expect_words(denied.stderr, "right to produce", "will still fire unless an earlier cancel")
     server.weir("timers", "cancel", timer, env=producer)
 
 
