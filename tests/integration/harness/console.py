@@ -39,9 +39,9 @@ def park(server: Server, name: str, pattern: str) -> None:
     server.weir("exec", *options, "--", "false")
 
 
-def set_timer(server: Server, namespace: str, delay: str = "1h") -> str:
+def set_timer(server: Server, namespace: str, delay: str = "1h", key: str = "timer") -> str:
     """Repeats the request until there is a leader, and returns the id."""
-    request = ("POST", f"/events{namespace}?delay={delay}", b"x", {"Idempotency-Key": "timer"})
+    request = ("POST", f"/events{namespace}?delay={delay}", b"x", {"Idempotency-Key": key})
     return wait_until(lambda: ask(server, *request, status=None).json().get("timer"), "a timer", 60)
 
 

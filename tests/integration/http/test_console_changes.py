@@ -41,6 +41,15 @@ FAIL_NEXT_PROBE = """{
     };
 }"""
 
+COUNT_TIMER_LOADS = """{
+    const real = fetch;
+    window.timerLoads = 0;
+    window.fetch = (path, options) => {
+        timerLoads += /^timers\\/[^?]*$/.test(path);
+        return real(path, options);
+    };
+}"""
+
 
 def produce(browser: Browser, namespace: str, **fields: str) -> None:
     browser.click("#produce")
@@ -168,6 +177,26 @@ def a_refused_cancel_does_not_rule_out_an_earlier_one(folder: str) -> None:
         [error] = browser.texts(".form-error")
         expect("stored" not in error and "voters" in error, "the cause is wrong or missing", error)
         expect("..." not in error, "the cause is cut", error)
+        expect_no_errors(browser)
+
+
+@slow_test
+def a_cut_off_node_does_not_say_that_a_new_timer_has_fired(folder: str) -> None:
+    with Cluster(folder, 3) as cluster, Browser(folder) as browser:
+        set_timer(cluster[1], "/first")
+        cluster.proxy.part([3], [1, 2])
+        timer = set_timer(cluster[1], "/second", key="second")
+        visit(browser, cluster[3], f"timers?id={timer}")
+        browser.wait_for(".panel", "Could not load", 60)
+        browser.evaluate(COUNT_TIMER_LOADS)
+
+        def has_loaded_again() -> bool:
+            expect_equal(browser.texts(".panel .empty strong"), ["Could not load this timer"])
+            return bool(browser.evaluate("timerLoads >= 2"))
+
+        wait_until(has_loaded_again, "two more loads", 120)
+        cluster.proxy.heal()
+        browser.wait_for(".panel", "/second", 60)
         expect_no_errors(browser)
 
 

@@ -47,13 +47,11 @@ async function loadPage(namespace, from, signal) {
 
 /** @param {string} id */
 function watchTimer(id) {
-  let isNew = true;
   return watch(pathOf(id), (path, signal) => getJson(path, signal).catch((error) => {
-    if (!isNew || toProblem(error).status !== 404) {
+    if (toProblem(error).status !== 404) {
       throw error;
     }
     // A new timer may not have reached this node yet.
-    isNew = false;
     return getJson(withQuery(path, { linearizable: "true" }), signal);
   }));
 }
