@@ -3,7 +3,7 @@
 
 import signal
 
-from harness.balancer import BAD_GATEWAY, LOST_REQUEST, WITHHELD_ANSWER, Balancer
+from harness.balancer import BAD_GATEWAY, LOST_REQUEST, WITHHELD_ANSWER, Balancer, refusal
 from harness.browser import Browser, visible
 from harness.cluster import Cluster
 from harness.console import (
@@ -19,6 +19,8 @@ from harness.console import (
 )
 from harness.http_requests import ask, post
 from harness.weir_test import Server, expect, expect_equal, main, slow_test, wait_until
+
+ADVICE = "The event may be stored. Produce it again unchanged in this tab, and it is stored once."
 
 # Answers the next write in place of a proxy whose node has failed after getting it.
 FAIL_NEXT_WRITE = """{
@@ -103,6 +105,7 @@ def a_produce_that_was_cancelled_on_its_way_is_stored_once(folder: str) -> None:
         wait_until(lambda: any(each.status == 201 for each in line.attempts), "the attempt", 60)
         cancel(browser)
         browser.wait_for("#notice .warn", "may be stored")
+        expect_equal(browser.texts("#notice p"), [ADVICE], "the notice")
 
     server = Server(folder)
     post(server, "/events/first?expect=any", b"waits for a leader")
@@ -133,6 +136,65 @@ def a_produce_that_was_cancelled_on_its_way_is_stored_once(folder: str) -> None:
         produce(browser, "/edited", data="two")
         browser.wait_for("#notice .good", "/edited.")
         expect_equal([event["data"] for event in server.events("-n", "/edited")], ["one", "two"])
+        expect_no_errors(browser)
+
+
+@slow_test
+def a_produce_is_stored_once_across_a_reload_and_a_new_token(folder: str) -> None:
+    server = Server(folder)
+    post(server, "/events/first?expect=any", b"waits for a leader")
+    token = administer(server, "access", "add", "root", "--admin", "-q")
+    with Balancer(server) as line, Browser(folder) as browser:
+        browser.open(f"http://127.0.0.1:{line.port}/#timers")
+        for namespace, fields in {"/plain": {}, "/numbered": {"expect": "any"}}.items():
+            line.plan(then=WITHHELD_ANSWER)
+            produce(browser, namespace, **fields)
+            wait_until(lambda: any(each.status == 201 for each in line.attempts), "an attempt", 60)
+            browser.call("Page.reload")
+            wait_until_closed(browser)
+            line.plan()
+            produce(browser, namespace, **fields)
+            browser.wait_for("#notice .good", f"{namespace}, once")
+            browser.wait_for(".panel", namespace)
+            expect_equal(len(server.events("-n", namespace)), 1, f"events in {namespace}")
+
+            namespace += "/denied"
+            line.plan(BAD_GATEWAY, then=refusal(403, "denied"))
+            produce(browser, namespace, **fields)
+            browser.wait_for(".form-error", "Denied. The event may be stored: look before")
+            browser.click(".form-error button", "Enter a token")
+            enter(browser, "token", token)
+            wait_until_closed(browser)
+            line.plan()
+            produce(browser, namespace, **fields)
+            browser.wait_for("#notice .good", f"{namespace}, once")
+            browser.wait_for(".panel", namespace)
+            expect_equal(len(server.events("-n", namespace)), 1, f"events in {namespace}")
+        expect_no_errors(browser)
+
+
+@slow_test
+def a_repeat_that_is_refused_for_good_is_not_advised_again(folder: str) -> None:
+    server = Server(folder)
+    post(server, "/events/n?expect=any", b"version 1")
+    with Balancer(server) as line, Browser(folder) as browser:
+        browser.open(f"http://127.0.0.1:{line.port}/#timers")
+        line.plan(BAD_GATEWAY)
+        produce(browser, "/n", expect="7")
+        browser.wait_for(".form-error", "version")
+        [error] = browser.texts(".form-error")
+        expect("may be stored" not in error, "a conflict leaves a doubt", error)
+        cancel(browser)
+        for status in (400, 413, 501):
+            line.plan(BAD_GATEWAY, then=refusal(status, "no"))
+            produce(browser, "/a")
+            browser.wait_for(".form-error", "No. The event may be stored: look before")
+            browser.press("Enter")
+            wait_for_texts(browser, ".form-error", ["No."])
+            cancel(browser)
+        line.plan(BAD_GATEWAY)
+        produce(browser, "/n", expect="1")
+        browser.wait_for("#notice .good", "/n, once")
         expect_no_errors(browser)
 
 
