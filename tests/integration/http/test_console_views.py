@@ -5,7 +5,7 @@ import json
 import re
 
 from harness.browser import Browser, visible
-from harness.cluster import Cluster
+from harness.cluster import Cluster, secret_env
 from harness.console import (
     administer,
     confirm,
@@ -28,6 +28,11 @@ ADD_ALARM = """{
         return path === "status" ? Response.json({...await answer.json(), alarms}) : answer;
     };
 }"""
+
+
+def expect_only_nodes(browser: Browser) -> None:
+    [text] = browser.texts("body")
+    expect(not re.search(r"(?i)\b(member|actor)s?\b", text), "another word for a node", text)
 
 
 def set_hidden(browser: Browser, is_hidden: bool) -> None:
@@ -162,11 +167,45 @@ def a_phone_shows_every_cell_and_every_view_says_node(folder: str) -> None:
         browser.wait_for("h1", "No leader", 60)
         browser.show_view("Cluster")
         browser.wait_for("td", "unreachable")
-        [text] = browser.texts("body")
-        expect(not re.search("member|actor", text, re.IGNORECASE), "another word for a node", text)
+        expect_only_nodes(browser)
         browser.evaluate(ADD_ALARM)
         browser.show_view("Overview")
         browser.wait_for(".alarms", "Node 2 at x")
+        expect_only_nodes(browser)
+        expect_no_errors(browser)
+
+
+@slow_test
+def outcomes_and_refusals_say_node_and_leave_names_alone(folder: str) -> None:
+    reworded = {
+        "actor 3 is retired. Actor 4 is not": "Node 3 is retired. Node 4 is not.",
+        "between actors 1 and 2, but member 3": "Between nodes 1 and 2, but node 3.",
+        "go by the members' time. A member waits": "Go by the nodes' time. A node waits.",
+        "this node is not a member of a cluster": "This node is not a member of a cluster.",
+        "actor 2 belongs to another node": "Actor 2 belongs to another node.",
+        "the subscription members reads /a/member 2": "The subscription members reads /a/member 2.",
+    }
+    with Cluster(folder, 2, env=secret_env(folder)) as cluster, Browser(folder) as browser:
+        node = cluster[1]
+        admin = administer(node, "access", "add", "root", "--admin", "-q")
+        node.weir("subscriptions", "create", "link.shop", "-n", "/orders/**")
+        reason = json.dumps({"reason": "the club has no member 7"})
+        post(node, "/followers/link.shop/report", reason, status=200)
+        visit(browser, node, "overview")
+        browser.wait_for(".followers", "The club has no member 7.")
+        cluster[2].kill()
+        browser.show_view("Tokens")
+        browser.click(".empty button", "Enter a token")
+        enter(browser, "token", admin)
+        browser.click("#add-token")
+        browser.fill("[name=read]", "/a")
+        enter(browser, "holder", "shop")
+        confirm(browser, "Expires")
+        browser.wait_for("#outcome", "1 of 2 nodes know it", 60)
+        expect_only_nodes(browser)
+        for text, wanted in reworded.items():
+            script = f'import("./console/format.js").then((m) => m.sentence({json.dumps(text)}))'
+            expect_equal(browser.evaluate(script), wanted)
         expect_no_errors(browser)
 
 

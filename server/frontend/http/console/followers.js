@@ -1,7 +1,7 @@
 // The table of followers: workers, links, archives, backups and processors.
 
 import { addressOf, h } from "./dom.js";
-import { count, counted, duration, elapsed, redisGroupOf, sentence } from "./format.js";
+import { count, counted, duration, elapsed, quote, redisGroupOf, sentence } from "./format.js";
 import { badge, table, tokenHint } from "./widgets.js";
 
 export const FOLLOWERS_HINT =
@@ -46,7 +46,7 @@ export function followerBadge({ state, stalled }) {
 /** @param {Follower} follower */
 export function reasonOf({ kind, state, reason }) {
   const text = reason ?? (kind === "incoming" ? INCOMING_ADVICE : ADVICE)[state];
-  return text && sentence(text);
+  return text && (state === "unknown" ? sentence : quote)(text);
 }
 
 /** @param {Follower} follower */

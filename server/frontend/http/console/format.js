@@ -136,11 +136,26 @@ export function redisGroupOf(name) {
   }
 }
 
+// A name or a path may contain these words, so they count only before a number or after a
+// determiner. "Actor 2 belongs to" is about the number itself, and "not a member" about a state.
+const NUMBERED = /(?<![^ (])(?:[Aa]ctor|member)(?=s? \d(?!.* belongs to))/g;
+const DETERMINED = RegExp("(?<=(?:^| )(?:\\d+|(?<!not |as |is )a|all|(?:an)?other|the|that|no|" +
+  "every|most|few|only|linked|missing|slowest) )member(?=s?(?:$|[ ,:;']|\\.(?!\\S)))", "gi");
+
 /**
- * Makes a sentence of a message from the node, with local times.
+ * Makes a sentence of a message from the node, which calls a node a member or an actor.
  * @param {string} text
  */
 export function sentence(text) {
+  return quote(text.replace(NUMBERED, (word) => (word === "Actor" ? "Node" : "node"))
+    .replace(DETERMINED, "node").replace(/(?<=weir cluster \w+ )ACTOR/g, "NODE"));
+}
+
+/**
+ * Makes a sentence of any program's message, with local times.
+ * @param {string} text
+ */
+export function quote(text) {
   return text.replace(/^(?!weir)[a-z]/, (first) => first.toUpperCase()).replace(/[^.]$/, "$&.")
     .replace(/(?<= )\d{4}-\d\d-\d\dT[\d:.]+Z/g, (time) => Date.parse(time) ? dateTime(time) : time);
 }

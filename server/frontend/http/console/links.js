@@ -4,7 +4,7 @@
 import { getLines, withQuery } from "./api.js";
 import { addressOf, h } from "./dom.js";
 import { FOLLOWERS_HINT, followerTable } from "./followers.js";
-import { ago, counted, sentence } from "./format.js";
+import { ago, counted, quote } from "./format.js";
 import { escapeGlob } from "./glob.js";
 import { followers } from "./monitor.js";
 import { Resource } from "./resource.js";
@@ -44,7 +44,7 @@ function notesOf(position) {
     position.missed > 0 &&
       `It has missed events that the source had removed, ${counted(position.missed, "time")}`,
     position.renumbered && `Numbers differ from the source's, first in ${position.renumbered}`,
-  ].filter(Boolean).map((note) => sentence(String(note)));
+  ].filter(Boolean).map((note) => quote(String(note)));
 }
 
 /** @param {StoredEvent} event */

@@ -149,8 +149,7 @@ export function allAlarms() {
   const members = cluster.problem ? [] : cluster.value?.members ?? [];
   const others = members.filter((member) => !member.is_self).flatMap(
     ({ actor, alarms }) => (alarms ?? []).map((alarm) => ({ node: `Node ${actor}`, ...alarm })));
-  return [...own, ...others].map(
-    (alarm) => ({ ...alarm, text: alarm.text.replace(/^actor (?=\d+ at )/, "node ") }));
+  return [...own, ...others];
 }
 
 /** @param {Member[]} members */
