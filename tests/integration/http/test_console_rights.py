@@ -10,21 +10,24 @@ from harness.console import (
     enter,
     expect_no_errors,
     park,
+    set_timer,
     visit,
     wait_for_texts,
 )
 from harness.weir_test import Server, expect, expect_equal, main, slow_test, wait_until
 
 
-def log_in(browser: Browser, server: Server, view: str, *rights: str) -> None:
-    """Loads the view with a new token, which is stored first to spare a reload."""
-    token = administer(server, "access", "add", f"t{os.urandom(4).hex()}", *rights, "-q")
+def log_in(browser: Browser, server: Server, view: str, *rights: str) -> str:
+    """Loads the view with a new token, stored first to spare a reload, and returns its name."""
+    name = f"t{os.urandom(4).hex()}"
+    token = administer(server, "access", "add", name, *rights, "-q")
     administer(server, "access", "on")
     browser.open(f"http://127.0.0.1:{server.port}/console/style.css")
     browser.wait_for("pre")
     browser.evaluate(f"sessionStorage.setItem('weir-token', '{token}')")
     visit(browser, server, view)
     browser.wait_for("button", "Forget token")
+    return name
 
 
 @slow_test
@@ -129,6 +132,18 @@ def every_view_shows_data_or_a_missing_right(folder: str) -> None:
                 wait_until(has_loaded, f"{title} with {rights}", 20)
                 [text] = browser.texts("main")
                 expect("Could not" not in text, f"{title} fails with {rights}", text)
+        expect_no_errors(browser)
+
+
+@slow_test
+def an_open_panel_says_why_it_is_refused(folder: str) -> None:
+    server = Server(folder)
+    timer = set_timer(server, "/orders/1")
+    with Browser(folder) as browser:
+        name = log_in(browser, server, f"timers?id={timer}", "--read", "/orders/**")
+        browser.wait_for(".panel", "/orders/1")
+        administer(server, "access", "change", name, "--monitor")
+        browser.wait_for(".panel", "This token has no right to read")
         expect_no_errors(browser)
 
 

@@ -23,7 +23,8 @@ export function watch(path, load) {
   let known;
   return new Resource(async (signal) => {
     if (known) {
-      await request(path, { method: "HEAD", signal });
+      // Only the answer to a GET says why it has failed.
+      await request(path, { method: "HEAD", signal }).catch(() => getJson(path, signal));
       return known;
     }
     const event = await load(path, signal);
