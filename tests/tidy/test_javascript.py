@@ -11,7 +11,7 @@ import tidy
 CONSOLE = "server/frontend/http/console"
 PACKAGE = "clients/js"
 NOT_SERVED = {".eslintrc.json", "meson.build", "tsconfig.json", "types.js"}
-BYTES_MAX = 209_255
+BYTES_MAX = 210_000
 # Debian's ESLint finds its modules here, also under a Node.js that is not from Debian.
 ENVIRONMENT = {"NODE_PATH": "/usr/share/nodejs", **os.environ}
 

@@ -132,6 +132,8 @@ def every_view_shows_data_or_a_missing_right(folder: str) -> None:
                 wait_until(has_loaded, f"{title} with {rights}", 20)
                 [text] = browser.texts("main")
                 expect("Could not" not in text, f"{title} fails with {rights}", text)
+            if rights in ("--produce=**", "--read=**"):
+                browser.wait_for("#bar .badge", "Health unknown")
         expect_no_errors(browser)
 
 

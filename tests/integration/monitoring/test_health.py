@@ -284,6 +284,7 @@ def the_console_shows_the_alarms_of_others_and_what_fails(folder):
         wait_until(lambda: browser.texts("td .badge").count("unknown") == 2, "unknown health", 30)
         browser.show_view("Overview")
         browser.wait_for("h1", "No leader")
+        browser.wait_for(".health", "MQTT and local keys work")
         browser.wait_for(".health", "XADD")
         browser.wait_for(".health", "reaches 1 of 3 voters")
         expect_equal(browser.texts(".alarms code").count("disk_full"), 0, "stale alarms")

@@ -210,7 +210,7 @@ export function health() {
   }
   if (!status.value.alarms) {
     const detail = "This token may not read the node's health. Use a token with --monitor.";
-    return healthOfFollowers() ?? { tone: "quiet", title: "Connected", detail };
+    return healthOfFollowers() ?? { tone: "quiet", title: "Health unknown", detail };
   }
   if (cluster.value && !cluster.value.may_produce) {
     return { tone: "bad", title: "Refusing events", detail: sentence(cluster.value.why_not) };
@@ -221,9 +221,9 @@ export function health() {
 /** @returns {{tone: Tone, title: string, detail: string}} */
 function healthOfCluster() {
   if (cluster.value?.why_no_leader) {
-    const detail = "Numbered produces (with an expected version, a key or a producer), Redis " +
-      "writes such as XADD, and linearizable reads fail at this node. Plain produces work, and " +
-      `so do reads and subscriptions in arrival order. ${sentence(cluster.value.why_no_leader)}`;
+    const detail = "Plain produces, MQTT and local keys work at this node, and so do reads and " +
+      "subscriptions in arrival order. Expected versions, other keys, timers, Redis writes such " +
+      `as XADD, and linearizable reads fail. ${sentence(cluster.value.why_no_leader)}`;
     const title = cluster.value.leader ? "Too few voters can store" : "No leader";
     return { tone: "bad", title, detail };
   }
