@@ -349,7 +349,7 @@ struct parse {
 static int complain(const struct parse *parse, const char *what)
 {
     return reason_set(parse->reason, ERR_CORRUPT,
-                      "%s/identity, line %u: %s: take it from a copy of the directory",
+                      "%s/identity, line %u: %s: restore it from a copy of the data directory",
                       parse->dir->path, parse->line, what);
 }
 
@@ -552,9 +552,10 @@ static int check_fresh(const struct data_dir *dir, struct reason *reason)
         int result = check_log(dir, reason);
         return result ? result : IDENTITY_FRESH;
     }
-    return reason_set(reason, ERR_CORRUPT,
-                      "%s/identity is missing, but %s exists: take it from a copy of the directory",
-                      dir->path, dir->log_path);
+    return reason_set(
+        reason, ERR_CORRUPT,
+        "%s/identity is missing, but %s exists: restore it from a copy of the data directory",
+        dir->path, dir->log_path);
 }
 
 int identity_read(struct data_dir *dir, struct identity *identity_out, struct reason *reason)
@@ -572,7 +573,7 @@ int identity_read(struct data_dir *dir, struct identity *identity_out, struct re
     }
     if ((size_t)length > FILE_BYTES_MAX) {
         return reason_set(reason, ERR_CORRUPT,
-                          "%s/identity is too long: take it from a copy of the directory",
+                          "%s/identity is too long: restore it from a copy of the data directory",
                           dir->path);
     }
     int result = parse_identity(dir, text, (size_t)length, identity_out, reason);
