@@ -102,6 +102,7 @@ def the_command_keeps_its_order_when_its_node_dies(folder):
         producer.popen.stdin.write(b"first\n")
         producer.stdout.wait_count(1)
         cluster[1].kill()
+        producer.stderr.wait_line("connected again", 30)  # or the next line is in doubt
         producer.popen.stdin.write(b"second\n")
         first, second = producer.stdout.wait_lines(2, 30)
         expect(first < second, "the ids are reversed", first, second)
