@@ -97,14 +97,9 @@ static int append_answer(struct buffer *out, const struct packet_receiver *recei
 static bool connack_code_311(enum mqtt_code code, uint8_t *code_out)
 {
     static const uint8_t CODES[][2] = {
-        {CODE_SUCCESS, 0},
-        {CODE_UNSUPPORTED_VERSION, 1},
-        {CODE_INVALID_CLIENT_ID, 2},
-        {CODE_UNSPECIFIED, 3},
-        {CODE_IMPLEMENTATION_ERROR, 3},
-        {CODE_QUOTA_EXCEEDED, 3},
-        {CODE_BAD_PASSWORD, 4},
-        {CODE_NOT_AUTHORIZED, 5},
+        {CODE_SUCCESS, 0},      {CODE_UNSUPPORTED_VERSION, 1},  {CODE_INVALID_CLIENT_ID, 2},
+        {CODE_UNSPECIFIED, 3},  {CODE_IMPLEMENTATION_ERROR, 3}, {CODE_QUOTA_EXCEEDED, 3},
+        {CODE_BAD_PASSWORD, 4}, {CODE_NOT_AUTHORIZED, 5},
     };
     for (size_t i = 0; i < sizeof CODES / sizeof CODES[0]; i++) {
         if (CODES[i][0] == code) {
