@@ -144,6 +144,7 @@ struct durable {
     struct event_id passed_mark; // an active checkpoint of another node that is not waited for
     struct instant paced_at;     // see group_paced_at
     struct instant rate_set_at;  // zero: before the node started, or never
+    struct instant foreign_at;   // when it was first coordinated here against the current ranking
     uint64_t waited_ranking;     // the groups' ranking in which a hand-over did not come in time
     uint64_t deletion_serial;    // 0 unless it is one of the deleted_names
     bool is_only_replayed;       // a refold has added it, and its live fold is empty

@@ -56,13 +56,21 @@ static bool is_written(const struct hosting *hosting)
 }
 
 // Nothing says how much of the rate limit an earlier coordinator has used. It has stopped when the
-// ranking changed or this node started, unless this group has had to wait for it.
+// ranking changed or this node started, unless this group has had to wait for it. A request for a
+// foreign group shows that the ranking has changed at the asking node, which may be the first.
 static void follow_rival(struct hosting *hosting)
 {
-    const struct instant ranked_at = hosting->groups->ranked_at;
+    struct durable *durable = hosting->durable;
+    struct instant ranked_at = hosting->groups->ranked_at;
+    if (hosting->handover.is_foreign) {
+        if (instant_reached(durable->foreign_at, ranked_at)) {
+            durable->foreign_at = now_of(hosting);
+        }
+        ranked_at = durable->foreign_at;
+    }
     if (hosting->handover.has_met_rival) {
         group_follow_rival(hosting->group, now_of(hosting));
-    } else if (!instant_reached(ranked_at, hosting->durable->rate_set_at)) {
+    } else if (!instant_reached(ranked_at, durable->rate_set_at)) {
         group_follow_rival(hosting->group, ranked_at);
     }
     hosting->handover.has_met_rival = false;

@@ -189,6 +189,28 @@ START_TEST(a_full_coordinator_does_not_make_a_new_subscription_look_missing)
 }
 END_TEST
 
+// The node that ranks highest here may have died, and the asking node may have noticed that first.
+START_TEST(a_node_that_is_asked_before_its_ranking_changes_keeps_the_rate)
+{
+    begin_with_events(false, 4);
+    struct request tune = {
+        REQUEST_SUBSCRIPTIONS,
+        .subscriptions = {.which = SUBSCRIPTIONS_TUNE, .name = bytes_of_text(GROUP_NAME)}};
+    tuning_set(&tune.subscriptions.tuning, TUNING_RATE_EVENTS, 1);
+    tuning_set(&tune.subscriptions.tuning, TUNING_RATE_PERIOD, 20000);
+    submit(&first, &tune);
+    EXPECT(answer(&first), "");
+    cluster_pass_ms(&fixture, 1000);
+    struct coordinators *ranking = &attachments_at(coordinator)->coordinators;
+    while (coordinators_choose(ranking, bytes_of_text(GROUP_NAME)) == 0) {
+        ranking->others[0].seed++;
+    }
+    EXPECT(take(&first, "", 1), "");
+    cluster_pass_ms(&fixture, 22000); // the idle group closes, which must not prolong the pause
+    EXPECT(take(&first, "", 1), "1 ");
+}
+END_TEST
+
 // The asking node's event is like the branch of an actor that a rescue has retired.
 START_TEST(a_take_does_not_wait_for_events_after_a_seal)
 {
@@ -616,6 +638,7 @@ int main(void)
         an_extension_waits_for_the_next_reader_although_its_last_event_is_finished,
         a_waiting_take_survives_its_coordinator,
         a_full_coordinator_does_not_make_a_new_subscription_look_missing,
+        a_node_that_is_asked_before_its_ranking_changes_keeps_the_rate,
     };
     return run_worker_tests("leases", prepare, at_both_nodes,
                             sizeof at_both_nodes / sizeof(const TTest *), once,
