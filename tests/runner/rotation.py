@@ -16,12 +16,12 @@ import subprocess
 from builds import ROOT
 from jobs import Job
 
-SHARES = range(1, 7)
+SHARES = range(1, 13)
 SIMULATOR_SHARE: int = SHARES[0]  # only one share compiles the sanitized simulator
 # That share gets a third as many of the other jobs as each other share.
 SHARES_BY_HASH: list[int] = [SIMULATOR_SHARE, *SHARES[1:], *SHARES[1:], *SHARES[1:]]
 # Only one share installs a language's toolchain and builds its package.
-LANGUAGE_SHARES = {"go": 2, "java": 3, "rust": 4, "elixir": 5, "csharp": 6, "ruby": 6}
+LANGUAGE_SHARES = {"go": 3, "java": 4, "rust": 5, "elixir": 6, "csharp": 7, "ruby": 8}
 ARM_SHARE = 2
 # Emulation is slow, so CI has only these jobs of the ARM parts.
 ARM_JOBS = (
