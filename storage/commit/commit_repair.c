@@ -279,7 +279,8 @@ static int repair_with_copy(struct store *store, struct append *append,
 struct rebuild {
     struct store *store;
     struct disk_iterator *strands;
-    struct empty_range copy; // of a peer; without one, its `last` is 0
+    struct empty_range copy;   // of a peer; without one, its `last` is 0
+    struct chunk_place before; // zero at the start of the strand
     struct chunk_place first;
     struct chunk_place last;
     struct empty_range range; // that takes their place
@@ -315,6 +316,7 @@ static int rebuild_find_start(struct rebuild *rebuild)
     if (result != 0) {
         return result == STRAND_NONE ? 0 : result;
     }
+    rebuild->before = before;
     range->prev = before.record.last;
     bool has_copy = rebuild->copy.prev == range->prev;
     result =
@@ -330,6 +332,20 @@ static int rebuild_find_start(struct rebuild *rebuild)
     }
     bool differs = has_copy && !hash128_equal(&range->prev_hash, &rebuild->copy.prev_hash);
     return result == 0 && differs ? STORE_FORK : result;
+}
+
+// Keeps the range open if the produce of the chunk before it goes on after it. Otherwise a peer
+// would get the first events of that produce without the rest. 0, ERR_*.
+static int rebuild_find_open(struct rebuild *rebuild)
+{
+    struct empty_range *range = &rebuild->range;
+    struct chunk_header before;
+    int result =
+        range->prev > 0 ? header_read(rebuild->store, &rebuild->before, &before) : ERR_CORRUPT;
+    if (result == 0 && range->prev + before.open > range->last) {
+        range->open = (uint32_t)(range->prev + before.open - range->last);
+    }
+    return result == ERR_CORRUPT ? 0 : result;
 }
 
 // Extends the range upwards, and finds its hash. 0, STORE_GAP, STORE_FORK, ERR_*.
@@ -351,7 +367,7 @@ static int rebuild_find_end(struct rebuild *rebuild)
     result = repair_expects(rebuild->store, rebuild->strands, range->actor, range->last,
                             &range->hash, &rebuild->repair_first);
     if (result < 0 || rebuild->copy.last != range->last) {
-        return result;
+        return result == 0 ? rebuild_find_open(rebuild) : result;
     }
     if (result == 0 && !hash128_equal(&range->hash, &rebuild->copy.hash)) {
         return STORE_FORK;

@@ -533,6 +533,29 @@ START_TEST(a_damaged_range_is_rebuilt_after_the_damaged_chunk_before_it)
 }
 END_TEST
 
+// The produce has three chunks, and the second or the third one is rebuilt.
+START_TEST(a_rebuilt_range_ends_a_produce_only_if_the_lost_one_did)
+{
+    enum { EVENTS = 3 * CHUNK_EVENTS_MAX };
+    const uint64_t first = (uint64_t)_i * CHUNK_EVENTS_MAX + 1;
+    struct pair pair;
+    struct read read;
+    setup(&pair);
+    fixture_produce(&pair.origin, EVENTS);
+    produce_chunks(&pair.origin, 1);
+    remove_counters(&pair.origin, first, first + CHUNK_EVENTS_MAX - 1);
+    pull(&pair.origin, EVENTS + 10, &pair.copy);
+    lose_chunk(&pair.copy, first);
+    ck_assert_int_eq(repair(&pair.copy, first, NULL), 0);
+    strand_init(&read, 0, EVENTS + 10);
+    read.bytes_max = 1;
+    fixture_read(&pair.copy, &read);
+    ck_assert_uint_eq(read.strand.position.counter, EVENTS);
+    read_deinit(&read);
+    teardown(&pair);
+}
+END_TEST
+
 // --- Lost removals -------------------------------------------------------------------------------
 
 // Returns the number of removals that the log would store again, each of which must take event 3.
@@ -622,6 +645,7 @@ static Suite *suite(void)
     suite_add(suite, a_repair_keeps_the_holes_of_both_sides);
     suite_add(suite, damaged_chunks_inside_the_range_of_a_peer_become_one_range);
     suite_add(suite, a_damaged_range_is_rebuilt_after_the_damaged_chunk_before_it);
+    suite_add_loop(suite, a_rebuilt_range_ends_a_produce_only_if_the_lost_one_did, 1, 3);
     suite_add(suite, an_earlier_equal_removal_does_not_replace_a_lost_one);
     suite_add(suite, a_removal_in_a_lost_range_is_found_until_it_is_repeated);
     return suite;
