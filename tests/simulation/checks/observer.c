@@ -294,29 +294,45 @@ static void take_arrival(struct machine *machine, uint64_t ordinal)
     buffer_deinit(&buffer);
 }
 
-static bool is_given_up_at(struct machine *machine, uint16_t actor, uint64_t counter)
+// Returns a zeroed record if the machine has none.
+static struct strand_record record_at(struct machine *machine, uint16_t actor, uint64_t counter)
 {
     struct chunk_place place;
     int result = strand_place_of(machine->store, actor, counter, &place);
     if (result == ERR_IO) { // a fault that was meant for the machine
         result = strand_place_of(machine->store, actor, counter, &place);
     }
-    return result == 0 && place.record.is_hollow;
+    return result == 0 ? place.record : (struct strand_record){0};
+}
+
+// Whether the machine has only empty ranges from the start of this chunk's produce up to the chunk.
+static bool is_empty_so_far(struct machine *machine, uint16_t actor, uint32_t index)
+{
+    const struct history_chunk *chunks = branch_strand(machine, actor)->chunks;
+    for (; record_at(machine, actor, chunks[index].last).is_empty; index--) {
+        if (index == 0 || chunks[index - 1].is_complete) {
+            return true;
+        }
+    }
+    return false;
 }
 
 // A strand may end inside a produce only where the operator has given up a part of that produce:
 // with the lost range itself, or right before it. The cut of a branch may also take an empty range
 // that begins inside a produce; branch_is_over has checked that its events are all removed.
+// A range that was rebuilt without a copy cannot know that a produce begins in it, which is
+// harmless because no event of that produce is shown.
 static bool may_end_with(struct machine *machine, uint16_t actor, uint32_t index)
 {
     const struct history_strand *strand = branch_strand(machine, actor);
     const struct history_chunk *chunk = &strand->chunks[index];
     const struct event_id end = {.counter = chunk->last, .actor = actor};
-    if (chunk->is_complete || event_id_compare(end, machine->branch_cut) == 0) {
+    if (chunk->is_complete || event_id_compare(end, machine->branch_cut) == 0 ||
+        is_empty_so_far(machine, actor, index)) {
         return true;
     }
     bool is_rest_lost = index + 1 < strand->chunks_count && chunk[1].is_lost;
-    if (!is_rest_lost && !(chunk->is_lost && is_given_up_at(machine, actor, chunk->last))) {
+    if (!is_rest_lost && !(chunk->is_lost && record_at(machine, actor, chunk->last).is_hollow)) {
         return false;
     }
     exception_note(machine->world, EXCEPTION_PRODUCE_CUT);
