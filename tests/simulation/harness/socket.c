@@ -8,6 +8,8 @@
 #include "proto/model/events/chunk.h"
 #include "proto/wire/frame.h"
 #include "proto/wire/peer_wire.h"
+#include "server/cluster/cluster_state.h"
+#include "server/cluster/peer_state.h"
 #include "server/frontend/frontend.h"
 #include "server/frontend/http/settings.h"
 #include "server/frontend/mqtt/settings.h"
@@ -150,6 +152,21 @@ static void forge(struct machine *machine, struct bytes chunk)
     }
 }
 
+// A peer that leaves chunks out does not wait for their credit. This sender has counted them.
+static void return_credit(struct socket *socket, size_t bytes)
+{
+    struct service *service = socket->machine->service;
+    LIST_FOR_EACH(&service->cluster->peers, link)
+    {
+        struct peer *peer = container_of(link, struct peer, link);
+        if (peer->owner == socket && !peer->is_closed) {
+            peer->in.allowance -= (int64_t)bytes;
+            peer->in.credit_due += bytes;
+            service_wake(service);
+        }
+    }
+}
+
 // What a peer that does not keep to its part does to the frame at the front: chunks are left out,
 // answers hold what was not asked for.
 static void spoil(struct socket *socket)
@@ -164,7 +181,9 @@ static void spoil(struct socket *socket)
     if (frame_next(&rest, FRAME_BYTES_MAX, &frame, &needed) != 0 || frame.length < 2) {
         return;
     }
-    if (machine->loses_chunks && frame.data[1] == PEER_CHUNKS) {
+    if (machine->loses_chunks && frame.data[1] == PEER_CHUNKS &&
+        peer_decode(frame, &scratch, &message, &reason) == 0) {
+        return_credit(socket, message.chunks.chunks.length);
         buffer_consume(&socket->unfed, socket->unfed.length - rest.length);
         socket->wanted = 0;
         machine->loses_chunks = false;
