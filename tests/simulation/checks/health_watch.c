@@ -85,7 +85,8 @@ void health_observe(const struct machine *machine)
         health->joined_ns = now_ns;
     }
     uint32_t members = atomic_load(&machine->node->view.members);
-    health->alone_ns = members <= 1 ? now_ns : health->alone_ns;
+    health->alone_ns = members <= 1 || health->was_alone ? now_ns : health->alone_ns;
+    health->was_alone = members <= 1;
     health->miscounted_ns = members != world->machines_count ? now_ns : health->miscounted_ns;
     observe_links(machine, health);
 }

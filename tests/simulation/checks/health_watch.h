@@ -20,6 +20,7 @@ struct machine_health {
     int64_t apart_ns[HOSTS_WITH_PATHS_MAX]; // it had no sound link to that machine
     int64_t joined_ns;                      // the first time at which it took produces
     uint16_t actor;
+    bool was_alone; // at the last look, and so until the turn that has changed that
     bool
         may_forget; // its disk was lost, copied, cut or unreadable, or its events got another actor
 };
