@@ -210,6 +210,7 @@ static bool cluster_allows(struct session *session, const struct request *reques
             "%u replicas were requested, but the cluster has %u member%s and the "
             "limit is %u: nothing was stored",
             replicas, members, members == 1 ? "" : "s", REPLICAS_MAX);
+        produces_note_refusal(session, request);
         return false;
     }
     return true;
@@ -246,6 +247,7 @@ void produce_submit(struct session *session, const struct request *request)
     if (error) {
         buffer_deinit(&record);
         session_refuse_produce(session, request->id, error, "%s", reason.text);
+        produces_note_refusal(session, request);
         return;
     }
     struct bytes events = record.length > 0 ? buffer_bytes(&record) : input.events;
@@ -260,6 +262,7 @@ void produce_submit(struct session *session, const struct request *request)
     if (!produce) {
         session_refuse_produce(session, request->id, WIRE_BUSY,
                                "out of memory: nothing was stored");
+        produces_note_refusal(session, request);
         return;
     }
     produce_enqueue(&produce->queued, &request->produce.after, &request->produce.last_id, &draft);

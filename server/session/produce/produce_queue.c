@@ -72,11 +72,13 @@ static void produce_discard(struct queued_produce *queued)
     }
 }
 
-// A numbered produce stops the later ones, unless the request itself is invalid.
+// A numbered produce stops the later ones, unless the request itself is invalid. So does a repeat.
 static void produce_refuse(struct queued_produce *queued, enum wire_error code, const char *text)
 {
     if (!queued->append && code != WIRE_INVALID_CURSOR) {
         produces_break_pipeline(queued->session);
+    } else if (queued->append && lane_attempt_is_repeat(&queued->append->tag.attempt)) {
+        produces_refuse_next(queued->session);
     }
     session_refuse_produce(queued->session, queued->id, code, "%s", text);
     produce_discard(queued);
@@ -109,6 +111,13 @@ void produces_break_pipeline(struct session *session)
 {
     session->has_numbered_failed = !session->is_unpipelined;
     produces_refuse_next(session);
+}
+
+void produces_note_refusal(struct session *session, const struct request *request)
+{
+    if (request->kind == REQUEST_PRODUCE && lane_attempt_is_repeat(&request->produce.tag.attempt)) {
+        produces_refuse_next(session);
+    }
 }
 
 static bool is_refused_for_good(const struct session *session)

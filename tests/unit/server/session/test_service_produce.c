@@ -515,6 +515,26 @@ START_TEST(a_refusal_stops_a_tagged_pipeline_however_late_its_rest_comes)
 }
 END_TEST
 
+// The refused attempt is a first one with _i = 0, and a repeat with _i = 1.
+START_TEST(an_invalid_attempt_stops_its_pipeline_only_if_it_is_a_repeat)
+{
+    node_fixture_begin(&fixture, 1);
+    node_fixture_open(&fixture);
+    client_open(&client, &fixture);
+    add("/a", "1");
+    struct request request = produce_request(2);
+    request.produce.tag.attempt = (struct lane_attempt){.first = 2 - (uint64_t)_i, .number = 2};
+    request.produce.events_count++;
+    client_submit(&client, &request);
+    client_run(&client);
+    ck_assert_uint_eq(client_answer(&client, 2)->kind, REPLY_ERROR);
+    node_pass_ms(&fixture, 5000);
+    ck_assert_uint_eq(produce_attempt(3)->kind, _i ? REPLY_ERROR : REPLY_PRODUCED);
+    ck_assert_uint_eq(produce_attempt(5)->kind, REPLY_PRODUCED);
+    end();
+}
+END_TEST
+
 START_TEST(space_that_returns_lets_no_produce_overtake_a_refused_one)
 {
     node_fixture_begin(&fixture, 1);
@@ -592,6 +612,7 @@ int main(void)
     suite_add(suite, full_disk_refuses_produce_and_recovers_by_itself);
     suite_add(suite, space_that_returns_lets_no_produce_overtake_a_refused_one);
     suite_add(suite, a_refusal_stops_a_tagged_pipeline_however_late_its_rest_comes);
+    suite_add_loop(suite, an_invalid_attempt_stops_its_pipeline_only_if_it_is_a_repeat, 0, 2);
     suite_add(suite, failed_sync_is_an_unknown_outcome_and_fatal);
     return check_main(suite);
 }
