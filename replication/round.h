@@ -13,15 +13,14 @@ struct round_member {
     struct uuid node;
     uint16_t actor;
     bool is_answered;
-    bool has_forgotten;   // see starting.c
-    bool is_starting;     // see ticks.c
-    bool is_left_out;     // see leftovers.c
-    bool cannot_issue;    // see retiring_agreement.c
-    uint64_t head;        // of a strand, when it answered; see leftovers.c and forking_round.c
-    uint32_t away_ms;     // for how long it has had no link; see leftovers.c
-    uint64_t token;       // of the open question; 0: none
-    struct instant heard; // see ticks.c
-    struct instant next;  // when it may be asked again
+    bool has_forgotten;  // see starting.c
+    bool is_witness;     // see ticks.c
+    bool is_left_out;    // see leftovers.c
+    bool cannot_issue;   // see retiring_agreement.c
+    uint64_t head;       // of a strand, when it answered; see leftovers.c and forking_round.c
+    uint32_t away_ms;    // for how long it has had no link; see leftovers.c
+    uint64_t token;      // of the open question; 0: none
+    struct instant next; // when it may be asked again
 };
 
 struct round {

@@ -160,9 +160,6 @@ void starting_ask(struct replica *replica, struct link *link, const struct peer_
         return;
     }
     struct starting_state *state = &replica->starting;
-    for (uint32_t i = 0; question->actor == link->actor && i < state->round.count; i++) {
-        state->round.members[i].is_starting |= state->round.members[i].actor == link->actor;
-    }
     if (state->phase != STARTING_DONE && has_forgotten(replica)) {
         const struct peer_answer forgotten = {
             .token = question->token, .result = ANSWER_LATER, .promised = state->unheard};
@@ -177,6 +174,7 @@ void starting_ask(struct replica *replica, struct link *link, const struct peer_
         .counter = version_vector_get(&replica->held, question->actor),
         .hash = head_hash(replica, question->actor),
         .promised = promised > state->forgotten ? promised : state->forgotten,
+        .is_starting = state->phase != STARTING_DONE,
     };
     answer_send(replica, link, &answer);
 }
@@ -230,6 +228,9 @@ void starting_answer(struct replica *replica, struct link *link, const struct as
         state->since = replica->now; // the others may take as long as ever
     }
     state->has_answer = true;
+    for (uint32_t i = 0; !answer->is_starting && i < state->round.count; i++) {
+        state->round.members[i].is_witness |= state->round.members[i].actor == link->actor;
+    }
     state->promised = answer->promised > state->promised ? answer->promised : state->promised;
     uint64_t held = version_vector_get(&replica->held, replica->actor);
     struct hash128 hash = head_hash(replica, replica->actor);

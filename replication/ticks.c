@@ -117,22 +117,22 @@ void ticks_record(struct replica *replica, struct bytes key, struct bytes value)
 
 // --- The start ---------------------------------------------------------------------------------
 
-// A member that is starting does not tick, so its tick may be as old as its last run.
+// A member that is starting does not tick, so its tick may be as old as its last run. It may also
+// be newer than the witness's, and then includes the missed ticks.
 void ticks_find_witness(struct replica *replica)
 {
     struct ticks_state *state = &replica->ticks;
-    struct round *round = &replica->starting.round;
-    struct instant heard = round->since;
-    state->has_witness = false;
+    const struct round *round = &replica->starting.round;
     for (uint32_t i = 0; i < round->count; i++) {
-        struct round_member *member = &round->members[i];
-        member->heard.ns = MAX(member->heard.ns, last_heard(replica, member->actor).ns);
-        if (member->is_answered && !member->is_starting) {
+        const struct round_member *member = &round->members[i];
+        const struct instant heard = last_heard(replica, member->actor);
+        if (member->is_witness && (!state->has_witness || heard.ns > state->heard_at.ns)) {
+            state->heard_at = state->has_witness ? heard : replica->now;
+            state->heard_tick = highest_tick(replica);
             state->has_witness = true;
-            heard.ns = MAX(heard.ns, member->heard.ns);
         }
     }
-    int64_t silent_ns = state->has_witness ? replica->now.ns - heard.ns : 0;
+    int64_t silent_ns = state->has_witness ? replica->now.ns - state->heard_at.ns : 0;
     state->missed_ticks = (uint64_t)(silent_ns / duration_ms(TICK_PERIOD_MS).ns);
 }
 
@@ -157,7 +157,7 @@ uint64_t ticks_counter_at_start(const struct replica *replica)
         return 0;
     }
     const uint64_t missed = replica->ticks.missed_ticks;
-    const uint64_t by_witness = missed > 0 ? highest_tick(replica) + missed : 0;
+    const uint64_t by_witness = missed > 0 ? replica->ticks.heard_tick + missed : 0;
     const uint64_t by_wall_clock = tick_by_wall_clock(replica);
     return tick_first_counter(MIN(MAX(by_witness, by_wall_clock), TICK_MAX));
 }

@@ -15,8 +15,10 @@ struct ticks_state {
     struct instant at; // that tick, or the last contact with all members
 
     // The start.
-    bool has_witness;      // a member has answered that was not starting itself
-    uint64_t missed_ticks; // since such a member was last heard
+    bool has_witness;        // a member has answered that was not starting itself
+    struct instant heard_at; // such a member, for the last time
+    uint64_t heard_tick;     // the highest that was known then
+    uint64_t missed_ticks;   // since then
 
     // The record.
     uint64_t saved_tick;

@@ -260,14 +260,19 @@ static void unpack_answer(struct unpack *unpack, uint64_t token, struct peer_ans
     answer->text = unpack_text_within(unpack, PEER_TEXT_BYTES_MAX, "text");
     answer->chunk = unpack_bin(unpack, "chunk");
     answer->swept_first = 0;
+    answer->is_starting = false;
 }
 
-static void unpack_swept_first(struct unpack *unpack, struct peer_answer *answer)
+// Returns how many of the `count` optional elements it has read.
+static uint32_t unpack_answer_tail(struct unpack *unpack, uint32_t count,
+                                   struct peer_answer *answer)
 {
     answer->swept_first = unpack_counter(unpack, "the start of the range");
     if (answer->swept_first > answer->counter) {
         unpack_fail(unpack, ERR_INVALID, "the start of the range", "is above the counter");
     }
+    answer->is_starting = count > 1 && unpack_bool(unpack, "whether the sender is starting");
+    return count > 1 ? 2 : 1;
 }
 
 static void unpack_policies(struct unpack *unpack, struct peer_policies *policies)
@@ -607,8 +612,8 @@ int peer_decode(struct bytes message, struct peer_scratch *scratch, struct peer_
     } else if (out->kind == PEER_HEARTBEAT && envelope.elements > elements) {
         elements = unpack_heartbeat(&envelope.unpack, envelope.elements, &out->heartbeat);
     } else if (out->kind == PEER_ANSWER && envelope.elements > elements) {
-        unpack_swept_first(&envelope.unpack, &out->answer);
-        elements++;
+        elements +=
+            unpack_answer_tail(&envelope.unpack, envelope.elements - elements, &out->answer);
     } else if (out->kind == PEER_NUMBERED && envelope.elements > elements) {
         out->numbered.steps = unpack_bin(&envelope.unpack, "steps");
         elements++;

@@ -114,6 +114,11 @@ static void pack_ask(struct pack *pack, const struct peer_ask *ask)
     pack_text_within(pack, ask->address, PEER_ADDRESS_BYTES_MAX);
 }
 
+static uint32_t answer_tail_elements(const struct peer_answer *answer)
+{
+    return answer->is_starting ? 2 : answer->swept_first != 0;
+}
+
 static void pack_answer(struct pack *pack, const struct peer_answer *answer)
 {
     pack_uint(pack, answer->result);
@@ -124,8 +129,11 @@ static void pack_answer(struct pack *pack, const struct peer_answer *answer)
     pack_uuid(pack, &answer->cluster);
     pack_text_within(pack, answer->text, PEER_TEXT_BYTES_MAX);
     pack_bin(pack, answer->chunk);
-    if (answer->swept_first != 0) {
+    if (answer_tail_elements(answer) > 0) {
         pack_uint(pack, answer->swept_first);
+    }
+    if (answer->is_starting) {
+        pack_bool(pack, true);
     }
 }
 
@@ -466,7 +474,7 @@ int peer_encode(const struct peer_message *message, struct buffer *out)
     uint32_t elements = elements_of(message->kind);
     elements += message->kind == PEER_HELLO ? hello_tail_elements(&message->hello) : 0;
     elements += message->kind == PEER_HEARTBEAT ? heartbeat_elements(&message->heartbeat) : 0;
-    elements += message->kind == PEER_ANSWER && message->answer.swept_first != 0;
+    elements += message->kind == PEER_ANSWER ? answer_tail_elements(&message->answer) : 0;
     elements += message->kind == PEER_NUMBERED && message->numbered.steps.length > 0;
     elements += message->kind == PEER_JUDGED && message->judged.results.length > 0;
     envelope_pack(&pack, out, 2 + elements, message->kind, id_of(message));

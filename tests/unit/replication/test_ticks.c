@@ -190,6 +190,51 @@ START_TEST(the_tick_of_a_member_that_is_starting_too_is_not_the_present_one)
 }
 END_TEST
 
+// Node 0 starts, hears only node 2, and then nobody for three seconds.
+static void restart_first_and_lose_its_witness(struct network *network)
+{
+    network_stop(network, 0);
+    network_block(network, 0, 1, true);
+    network_start(network, 0);
+    network_run(network, 500);
+    cut_off_first(network, true);
+    network_run(network, 3200);
+}
+
+static void assert_level_when_second_answers(struct network *network)
+{
+    network_block(network, 0, 1, false);
+    ck_assert(network_run_until(network, first_produces, 10000));
+    ck_assert(!network->nodes[0].replica->starting.lacks_answers);
+    assert_near(tick_at(network, 0), tick_at(network, 2));
+    network_free(network);
+}
+
+// The other member has had its answer before the restart, so it does not ask again.
+START_TEST(a_starting_member_is_no_witness_even_if_it_does_not_ask)
+{
+    struct network *network = running(3);
+    network_block(network, 1, 2, true);
+    network_run(network, 5000);
+    network_stop(network, 1);
+    network_start(network, 1);
+    network_run(network, 300);
+    restart_first_and_lose_its_witness(network);
+    assert_level_when_second_answers(network);
+}
+END_TEST
+
+START_TEST(seconds_without_a_witness_are_not_added_to_a_newer_tick)
+{
+    struct network *network = running(3);
+    restart_first_and_lose_its_witness(network);
+    network_stop(network, 1);
+    network_block(network, 1, 2, true);
+    network_start(network, 1);
+    assert_level_when_second_answers(network);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("ticks");
@@ -203,5 +248,7 @@ int main(void)
     suite_add(suite, members_that_start_together_do_not_count_their_downtime);
     suite_add(suite, a_member_that_is_cut_off_while_it_starts_makes_up_for_its_ticks);
     suite_add(suite, the_tick_of_a_member_that_is_starting_too_is_not_the_present_one);
+    suite_add(suite, a_starting_member_is_no_witness_even_if_it_does_not_ask);
+    suite_add(suite, seconds_without_a_witness_are_not_added_to_a_newer_tick);
     return check_main(suite);
 }

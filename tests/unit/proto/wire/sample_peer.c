@@ -164,7 +164,8 @@ static void sample_answer(struct sample *sample, struct peer_answer *answer)
         .chunk = text(sample, 70000),
     };
     answer->counter += answer->counter == 0;
-    answer->swept_first = 1 + answer->counter / 2; // so that the last element is there
+    answer->swept_first = 1 + answer->counter / 2;
+    answer->is_starting = true; // so that the last element is there
 }
 
 static void sample_forward_end(struct sample *sample, struct peer_forward_end *end)

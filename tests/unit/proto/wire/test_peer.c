@@ -148,15 +148,16 @@ static bool is_hello(struct bytes message)
 }
 
 // All but whose channel it is may be left out of FORWARD_END, access and format out of HELLO, the
-// elements of HEARTBEAT, the steps out of NUMBERED, their results out of JUDGED, and the start of
-// a range out of ANSWER.
+// elements of HEARTBEAT, the steps out of NUMBERED, their results out of JUDGED, and the last two
+// out of ANSWER.
 static void missing_elements(decode_function *decoder, struct bytes message)
 {
     uint32_t optional = is_forward_end(message) ? (uint32_t)message_elements(message) - 3 : 0;
     optional = is_hello(message) ? 2 : optional;
     uint8_t kind = message.data[0] < 0xa0 ? message.data[1] : 0;
     optional = kind == PEER_HEARTBEAT ? 5 : optional;
-    optional = kind == PEER_NUMBERED || kind == PEER_JUDGED || kind == PEER_ANSWER ? 1 : optional;
+    optional = kind == PEER_NUMBERED || kind == PEER_JUDGED ? 1 : optional;
+    optional = kind == PEER_ANSWER ? 2 : optional;
     assert_missing_elements_refused(decoder, message, optional);
 }
 
