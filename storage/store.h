@@ -252,10 +252,10 @@ struct append {
     bool needs_space;                    // VOTE: refused below the disk reserve
     const struct append_record *records; // RECORDS, VOTE
     uint32_t records_count;
-    // Shared by appends that must not overtake each other; may be NULL. The store sets it with
-    // ERR_FULL and with a tag that it refuses, and refuses while it is set. The submitter clears it
-    // when all have returned.
-    bool *is_pipeline_refused;
+    // Shared by appends that must not overtake each other; may be NULL. When one of them fails, the
+    // store sets it to the error that the later ones get: the same, or ERR_FULL after a refused
+    // tag. The submitter clears it when all have returned.
+    int *pipeline_error;
     // CHUNKS, REPAIR: includes the removals that explain the holes in thin chunks; may be NULL
     const struct version_vector *removals;
     // CHUNKS, VOTE: includes the causes of the chunks and of the recorded slot; may be NULL

@@ -127,10 +127,10 @@ struct session {
     struct duration held_back;      // the sum of its queries' waits for held-back events
     uint32_t waiters_count;
     uint32_t plain_launched;           // produces in the store
+    int pipeline_error;                // belongs to the store while it has any of them
     uint32_t numbered_launched;        // numbered produces that the router has, or is about to get
     bool has_unsettled;                // see produces_refuse_rest
     bool has_numbered_failed;          // as "not stored" or "unknown": no further one is accepted
-    bool is_pipeline_refused;          // belongs to the store while it has any of them
     bool is_run_refused;               // see produces_note_attempt
     struct event_id numbered_head;     // of the last numbered produce or barrier that succeeded
     struct numbered_pipeline pipeline; // belongs to the first loop

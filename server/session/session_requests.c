@@ -70,7 +70,9 @@ static bool deny_request(struct session *session, const struct request *request)
                          denial->text);
     if (is_produce(request)) {
         session_record_refusal(session, denial->code, denial->text);
-        produces_note_refusal(session, request);
+    }
+    if (request->kind == REQUEST_PRODUCE) {
+        produces_note_refusal(session, &request->produce.tag.attempt);
     }
     if (request->kind == REQUEST_NUMBERED && denial->code == WIRE_BUSY) {
         produces_break_pipeline(session);

@@ -187,16 +187,11 @@ static void commit_look(struct store *store, uint64_t now_ms)
     }
 }
 
-// Decides whether the append is refused, and if so marks its pipeline.
-static bool commit_refuse(const struct store *store, const struct append *append)
+static void stop_pipeline_if_failed(const struct append *append)
 {
-    bool is_refused =
-        store->config.is_read_only || (store->commit->is_refused && append_needs_space(append));
-    if (append->is_pipeline_refused) {
-        *append->is_pipeline_refused |= is_refused;
-        return *append->is_pipeline_refused;
+    if (append->pipeline_error && append->result != 0 && append->result != STORE_REPEATED) {
+        *append->pipeline_error = append->result < 0 ? append->result : ERR_FULL;
     }
-    return is_refused;
 }
 
 // A repeat is looked up first, because a node with a full disk can still answer it. Like any other
@@ -204,16 +199,16 @@ static bool commit_refuse(const struct store *store, const struct append *append
 static int commit_add(struct builder *builder, struct append *append)
 {
     struct store *store = builder->store;
-    bool is_cut_off = append->is_pipeline_refused && *append->is_pipeline_refused;
-    bool has_tag = append->tag.attempt.first != 0 && !is_cut_off;
+    if (append->pipeline_error && *append->pipeline_error != 0) {
+        append->result = *append->pipeline_error;
+        return 0;
+    }
+    bool has_tag = append->tag.attempt.first != 0;
     int err = has_tag ? commit_find_tag(store, append) : 0;
     if (err || append->result != 0) {
-        if (append->is_pipeline_refused && append->result != STORE_REPEATED) {
-            *append->is_pipeline_refused = true;
-        }
         return err;
     }
-    if (commit_refuse(store, append)) {
+    if (store->config.is_read_only || (store->commit->is_refused && append_needs_space(append))) {
         err = IS_PLANTED(PLANTED_FULL_DISK_STORES) ? builder_add(builder, append) : 0;
         append->result = ERR_FULL;
         return err;
@@ -243,6 +238,7 @@ static int commit_build(struct store *store, uint64_t now_ms)
     for (struct append *append = store->commit->appends.first; append != NULL && result == 0;
          append = append->next) {
         result = commit_add(&builder, append);
+        stop_pipeline_if_failed(append);
     }
     commit_put_tags(store);
     if (result == 0) {
@@ -306,6 +302,7 @@ static void commit_complete(struct store *store, int result)
         bytes += append->bytes.length;
         if (result != 0) {
             append->result = result;
+            stop_pipeline_if_failed(append);
         }
         append_list_add(&append->port->appends_done, append);
     }

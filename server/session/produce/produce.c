@@ -97,8 +97,7 @@ static struct produce *produce_new(struct session *session, const struct request
                                request->produce.local_key.length == 0,
                 .tag = tag_of(service, &request->produce.tag, &stored, draft),
                 .events = count_events(service->runs, runs_count),
-                .is_pipeline_refused =
-                    session->is_unpipelined ? NULL : &session->is_pipeline_refused,
+                .pipeline_error = session->is_unpipelined ? NULL : &session->pipeline_error,
                 .is_patient = request->produce.is_patient,
                 .has_ttl = draft->has_ttl,
                 .has_mqtt = draft->has_mqtt,
@@ -159,10 +158,12 @@ static void answer_failed(struct produce *produce)
                              "the log failed while storing these events: they may or may not be "
                              "there after the restart");
     } else if (result == ERR_INVALID) {
+        produces_refuse_next(session);
         session_refuse_produce(
             session, produce->queued.id, WIRE_NOT_MEMBER,
             "nothing was stored: this node is joining a cluster; produce on another node, or wait");
     } else {
+        produces_refuse_next(session);
         session_refuse_produce(session, produce->queued.id, wire_error_of(result),
                                "nothing was stored: %s", err_text(result));
     }
@@ -172,7 +173,7 @@ static void answer_failed(struct produce *produce)
 static void produce_landed(struct session *session)
 {
     if (--session->plain_launched == 0) {
-        session->is_pipeline_refused = false;
+        session->pipeline_error = 0;
         produces_advance(session);
     }
     session_landed(session);
@@ -195,33 +196,24 @@ void produce_completed(struct append *append)
 
 // --- Requests ----------------------------------------------------------------------------------
 
-// Whether this node may produce, and has enough members for the replicas. If not, it answers.
-static bool cluster_allows(struct session *session, const struct request *request)
+static enum wire_error check_replicas(const struct node *node, uint32_t replicas,
+                                      struct reason *reason)
 {
-    const struct cluster_view *view = &session->service->node->view;
-    if (!produce_is_allowed(session, request->id)) {
-        return false;
-    }
-    uint32_t members = atomic_load_explicit(&view->members, memory_order_relaxed);
-    uint32_t replicas = request->produce.replicas;
+    uint32_t members = atomic_load_explicit(&node->view.members, memory_order_relaxed);
     if (replicas > REPLICAS_MAX || (replicas > 1 && replicas > members)) {
-        session_refuse_produce(
-            session, request->id, WIRE_INVALID_ARGUMENT,
-            "%u replicas were requested, but the cluster has %u member%s and the "
-            "limit is %u: nothing was stored",
-            replicas, members, members == 1 ? "" : "s", REPLICAS_MAX);
-        produces_note_refusal(session, request);
-        return false;
+        reason_set(reason, 0,
+                   "%u replicas were requested, but the cluster has %u member%s and the "
+                   "limit is %u: nothing was stored",
+                   replicas, members, members == 1 ? "" : "s", REPLICAS_MAX);
+        return WIRE_INVALID_ARGUMENT;
     }
-    return true;
+    return 0;
 }
 
-void produce_submit(struct session *session, const struct request *request)
+static enum wire_error check_and_enqueue(struct session *session, const struct request *request,
+                                         struct reason *reason)
 {
     struct service *service = session->service;
-    if (!cluster_allows(session, request)) {
-        return;
-    }
     struct produce_input input = {
         .events = request->produce.events,
         .count = request->produce.events_count,
@@ -231,24 +223,21 @@ void produce_submit(struct session *session, const struct request *request)
         .is_of_mqtt = session->protocol == PROTOCOL_MQTT && request->produce.local_key.length == 0,
     };
     struct produce_draft draft;
-    struct reason reason;
     struct buffer record = {0};
     const struct bytes key = request->produce.local_key;
-    enum wire_error error =
-        key.length > 0 ? produce_check_local(service, &input, key, &record, &draft, &reason)
-                       : produce_check(service, &input, &draft, &reason);
+    enum wire_error error = key.length > 0
+                                ? produce_check_local(service, &input, key, &record, &draft, reason)
+                                : produce_check(service, &input, &draft, reason);
     if (error == WIRE_INVALID_NAMESPACE && key.length == 0 && produce_is_import_record(&input)) {
-        error = import_record_check(session, &input, &record, &draft, &reason);
+        error = import_record_check(session, &input, &record, &draft, reason);
     }
     if (!error && draft.must_unmark) {
-        error = produce_unmark_copies(service, &input, &record, &reason);
-        error = error ? error : produce_check(service, &input, &draft, &reason);
+        error = produce_unmark_copies(service, &input, &record, reason);
+        error = error ? error : produce_check(service, &input, &draft, reason);
     }
     if (error) {
         buffer_deinit(&record);
-        session_refuse_produce(session, request->id, error, "%s", reason.text);
-        produces_note_refusal(session, request);
-        return;
+        return error;
     }
     struct bytes events = record.length > 0 ? buffer_bytes(&record) : input.events;
     struct produce *produce = produce_new(session, request, events, &draft);
@@ -260,10 +249,24 @@ void produce_submit(struct session *session, const struct request *request)
         produce = NULL;
     }
     if (!produce) {
-        session_refuse_produce(session, request->id, WIRE_BUSY,
-                               "out of memory: nothing was stored");
-        produces_note_refusal(session, request);
-        return;
+        reason_set(reason, 0, "out of memory: nothing was stored");
+        return WIRE_BUSY;
     }
     produce_enqueue(&produce->queued, &request->produce.after, &request->produce.last_id, &draft);
+    return 0;
+}
+
+void produce_submit(struct session *session, const struct request *request)
+{
+    if (!produce_is_allowed(session, request->id)) {
+        return;
+    }
+    struct reason reason;
+    enum wire_error error =
+        check_replicas(session->service->node, request->produce.replicas, &reason);
+    error = error ? error : check_and_enqueue(session, request, &reason);
+    if (error) {
+        session_refuse_produce(session, request->id, error, "%s", reason.text);
+        produces_note_refusal(session, &request->produce.tag.attempt);
+    }
 }

@@ -72,13 +72,13 @@ static void produce_discard(struct queued_produce *queued)
     }
 }
 
-// A numbered produce stops the later ones, unless the request itself is invalid. So does a repeat.
+// A numbered produce stops the later ones, unless the request itself is invalid.
 static void produce_refuse(struct queued_produce *queued, enum wire_error code, const char *text)
 {
     if (!queued->append && code != WIRE_INVALID_CURSOR) {
         produces_break_pipeline(queued->session);
-    } else if (queued->append && lane_attempt_is_repeat(&queued->append->tag.attempt)) {
-        produces_refuse_next(queued->session);
+    } else if (queued->append) {
+        produces_note_refusal(queued->session, &queued->append->tag.attempt);
     }
     session_refuse_produce(queued->session, queued->id, code, "%s", text);
     produce_discard(queued);
@@ -113,9 +113,9 @@ void produces_break_pipeline(struct session *session)
     produces_refuse_next(session);
 }
 
-void produces_note_refusal(struct session *session, const struct request *request)
+void produces_note_refusal(struct session *session, const struct lane_attempt *attempt)
 {
-    if (request->kind == REQUEST_PRODUCE && lane_attempt_is_repeat(&request->produce.tag.attempt)) {
+    if (lane_attempt_is_repeat(attempt)) {
         produces_refuse_next(session);
     }
 }

@@ -535,6 +535,31 @@ START_TEST(an_invalid_attempt_stops_its_pipeline_only_if_it_is_a_repeat)
 }
 END_TEST
 
+// The store has no actor for the first attempt. It has one again for the second, which is launched
+// before the session knows of the refusal.
+START_TEST(an_error_of_the_store_stops_its_pipeline)
+{
+    node_fixture_begin(&fixture, 1);
+    node_fixture_open(&fixture);
+    client_open(&client, &fixture);
+    ck_assert_int_eq(fixture_submit(&fixture.log, &(struct append){.kind = APPEND_YIELD}), 0);
+    add("/a", "1");
+    struct request request = produce_request(1);
+    request.produce.tag.attempt = (struct lane_attempt){.first = 1, .number = 1};
+    client_submit(&client, &request);
+    node_turn(&fixture);
+    struct append actor = {.kind = APPEND_ACTOR, .actor = 1};
+    ck_assert_int_eq(fixture_submit(&fixture.log, &actor), 0);
+
+    ck_assert_uint_eq(produce_attempt(2)->code, WIRE_NOT_MEMBER);
+    ck_assert_uint_eq(client_answer(&client, 1)->code, WIRE_NOT_MEMBER);
+    node_pass_ms(&fixture, 5000);
+    ck_assert_uint_eq(produce_attempt(3)->code, WIRE_NOT_MEMBER);
+    ck_assert_uint_eq(produce_attempt(5)->kind, REPLY_PRODUCED);
+    end();
+}
+END_TEST
+
 START_TEST(space_that_returns_lets_no_produce_overtake_a_refused_one)
 {
     node_fixture_begin(&fixture, 1);
@@ -613,6 +638,7 @@ int main(void)
     suite_add(suite, space_that_returns_lets_no_produce_overtake_a_refused_one);
     suite_add(suite, a_refusal_stops_a_tagged_pipeline_however_late_its_rest_comes);
     suite_add_loop(suite, an_invalid_attempt_stops_its_pipeline_only_if_it_is_a_repeat, 0, 2);
+    suite_add(suite, an_error_of_the_store_stops_its_pipeline);
     suite_add(suite, failed_sync_is_an_unknown_outcome_and_fatal);
     return check_main(suite);
 }
