@@ -52,6 +52,7 @@ struct link {
     bool is_newcomer;   // not a member (yet): only ADMIT and JOINED are taken from it
     bool is_copy;       // see starting.c: nothing of its own actor is taken from it
     bool wants_actor;   // it has asked to be admitted, which a copy does only in a rescue
+    bool is_witness;    // see ticks.c
     bool is_reverted;   // a copy whose run does not follow the remembered run
     bool is_extra;      // above LINKS_WANTED: goes when both sides gain nothing from it
     bool stable_wanted; // the other side's note says so

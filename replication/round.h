@@ -14,7 +14,6 @@ struct round_member {
     uint16_t actor;
     bool is_answered;
     bool has_forgotten;  // see starting.c
-    bool is_witness;     // see ticks.c
     bool is_left_out;    // see leftovers.c
     bool cannot_issue;   // see retiring_agreement.c
     uint64_t head;       // of a strand, when it answered; see leftovers.c and forking_round.c

@@ -174,7 +174,7 @@ void starting_ask(struct replica *replica, struct link *link, const struct peer_
         .counter = version_vector_get(&replica->held, question->actor),
         .hash = head_hash(replica, question->actor),
         .promised = promised > state->forgotten ? promised : state->forgotten,
-        .is_starting = state->phase != STARTING_DONE,
+        .is_ticking = state->phase == STARTING_DONE,
     };
     answer_send(replica, link, &answer);
 }
@@ -228,9 +228,7 @@ void starting_answer(struct replica *replica, struct link *link, const struct as
         state->since = replica->now; // the others may take as long as ever
     }
     state->has_answer = true;
-    for (uint32_t i = 0; !answer->is_starting && i < state->round.count; i++) {
-        state->round.members[i].is_witness |= state->round.members[i].actor == link->actor;
-    }
+    link->is_witness = answer->is_ticking;
     state->promised = answer->promised > state->promised ? answer->promised : state->promised;
     uint64_t held = version_vector_get(&replica->held, replica->actor);
     struct hash128 hash = head_hash(replica, replica->actor);

@@ -122,12 +122,11 @@ void ticks_record(struct replica *replica, struct bytes key, struct bytes value)
 void ticks_find_witness(struct replica *replica)
 {
     struct ticks_state *state = &replica->ticks;
-    const struct round *round = &replica->starting.round;
-    for (uint32_t i = 0; i < round->count; i++) {
-        const struct round_member *member = &round->members[i];
-        const struct instant heard = last_heard(replica, member->actor);
-        if (member->is_witness && (!state->has_witness || heard.ns > state->heard_at.ns)) {
-            state->heard_at = state->has_witness ? heard : replica->now;
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if (link->is_witness && link->is_noted &&
+            (!state->has_witness || link->whole_heard.ns > state->heard_at.ns)) {
+            state->heard_at = link->whole_heard;
             state->heard_tick = highest_tick(replica);
             state->has_witness = true;
         }

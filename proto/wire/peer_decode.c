@@ -260,7 +260,7 @@ static void unpack_answer(struct unpack *unpack, uint64_t token, struct peer_ans
     answer->text = unpack_text_within(unpack, PEER_TEXT_BYTES_MAX, "text");
     answer->chunk = unpack_bin(unpack, "chunk");
     answer->swept_first = 0;
-    answer->is_starting = false;
+    answer->is_ticking = false;
 }
 
 // Returns how many of the `count` optional elements it has read.
@@ -271,7 +271,7 @@ static uint32_t unpack_answer_tail(struct unpack *unpack, uint32_t count,
     if (answer->swept_first > answer->counter) {
         unpack_fail(unpack, ERR_INVALID, "the start of the range", "is above the counter");
     }
-    answer->is_starting = count > 1 && unpack_bool(unpack, "whether the sender is starting");
+    answer->is_ticking = count > 1 && unpack_bool(unpack, "whether the sender ticks");
     return count > 1 ? 2 : 1;
 }
 

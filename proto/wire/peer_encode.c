@@ -116,7 +116,7 @@ static void pack_ask(struct pack *pack, const struct peer_ask *ask)
 
 static uint32_t answer_tail_elements(const struct peer_answer *answer)
 {
-    return answer->is_starting ? 2 : answer->swept_first != 0;
+    return answer->is_ticking ? 2 : answer->swept_first != 0;
 }
 
 static void pack_answer(struct pack *pack, const struct peer_answer *answer)
@@ -132,7 +132,7 @@ static void pack_answer(struct pack *pack, const struct peer_answer *answer)
     if (answer_tail_elements(answer) > 0) {
         pack_uint(pack, answer->swept_first);
     }
-    if (answer->is_starting) {
+    if (answer->is_ticking) {
         pack_bool(pack, true);
     }
 }

@@ -281,7 +281,7 @@ struct peer_answer {
     struct bytes text;   // why it is refused; ADMIT: the cluster's name
     struct bytes chunk;  // CHUNK: it; COUNTS: two vectors, the heads and the counts
     uint64_t swept_first; // HEAD: the start of the empty range around `counter`, or 0
-    bool is_starting;     // HEAD: the sender does not tick yet
+    bool is_ticking;      // HEAD: the sender has ended its start, so its tick is the present one
 };
 
 // One channel is one consumer, from its ATTACH on. Its number is chosen by the side that forwards

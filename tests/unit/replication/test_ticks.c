@@ -235,6 +235,24 @@ START_TEST(seconds_without_a_witness_are_not_added_to_a_newer_tick)
 }
 END_TEST
 
+START_TEST(a_witness_that_restarts_is_none_any_more)
+{
+    struct network *network = running(3);
+    network_stop(network, 0);
+    network_block(network, 0, 2, true);
+    network_block(network, 1, 2, true);
+    network_run(network, 5000);
+    network_start(network, 0);
+    network_run(network, 500);
+    network_stop(network, 1);
+    network_run(network, 3000);
+    network_start(network, 1);
+    ck_assert(network_run_until(network, first_produces, 10000));
+    assert_near(tick_at(network, 0), tick_at(network, 2));
+    network_free(network);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("ticks");
@@ -250,5 +268,6 @@ int main(void)
     suite_add(suite, the_tick_of_a_member_that_is_starting_too_is_not_the_present_one);
     suite_add(suite, a_starting_member_is_no_witness_even_if_it_does_not_ask);
     suite_add(suite, seconds_without_a_witness_are_not_added_to_a_newer_tick);
+    suite_add(suite, a_witness_that_restarts_is_none_any_more);
     return check_main(suite);
 }

@@ -87,7 +87,7 @@ static void assert_same_answer(const struct peer_answer *a, const struct peer_an
     ck_assert(hash128_equal(&a->hash, &b->hash));
     ck_assert_uint_eq(a->promised, b->promised);
     ck_assert_uint_eq(a->swept_first, b->swept_first);
-    ck_assert(a->is_starting == b->is_starting);
+    ck_assert(a->is_ticking == b->is_ticking);
     ck_assert(uuid_equal(&a->cluster, &b->cluster));
     assert_same_text(a->text, b->text);
     assert_same_text(a->chunk, b->chunk);

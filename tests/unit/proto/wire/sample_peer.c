@@ -165,7 +165,7 @@ static void sample_answer(struct sample *sample, struct peer_answer *answer)
     };
     answer->counter += answer->counter == 0;
     answer->swept_first = 1 + answer->counter / 2;
-    answer->is_starting = true; // so that the last element is there
+    answer->is_ticking = true; // so that the last element is there
 }
 
 static void sample_forward_end(struct sample *sample, struct peer_forward_end *end)
