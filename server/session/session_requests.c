@@ -72,12 +72,9 @@ static bool deny_request(struct session *session, const struct request *request)
         session_record_refusal(session, denial->code, denial->text);
     }
     if (request->kind == REQUEST_PRODUCE) {
-        produces_note_refusal(session, &request->produce.tag.attempt);
-    }
-    if (request->kind == REQUEST_NUMBERED && denial->code == WIRE_BUSY) {
+        produces_note_refusal(session, &request->produce.tag.attempt, denial->code);
+    } else if (request->kind == REQUEST_NUMBERED && denial->code == WIRE_BUSY) {
         produces_break_pipeline(session);
-    } else if (is_produce(request) && denial->code == WIRE_BUSY) {
-        produces_refuse_next(session);
     }
     return true;
 }

@@ -267,6 +267,6 @@ void produce_submit(struct session *session, const struct request *request)
     error = error ? error : check_and_enqueue(session, request, &reason);
     if (error) {
         session_refuse_produce(session, request->id, error, "%s", reason.text);
-        produces_note_refusal(session, &request->produce.tag.attempt);
+        produces_note_refusal(session, &request->produce.tag.attempt, error);
     }
 }

@@ -78,7 +78,7 @@ static void produce_refuse(struct queued_produce *queued, enum wire_error code, 
     if (!queued->append && code != WIRE_INVALID_CURSOR) {
         produces_break_pipeline(queued->session);
     } else if (queued->append) {
-        produces_note_refusal(queued->session, &queued->append->tag.attempt);
+        produces_note_refusal(queued->session, &queued->append->tag.attempt, code);
     }
     session_refuse_produce(queued->session, queued->id, code, "%s", text);
     produce_discard(queued);
@@ -113,9 +113,10 @@ void produces_break_pipeline(struct session *session)
     produces_refuse_next(session);
 }
 
-void produces_note_refusal(struct session *session, const struct lane_attempt *attempt)
+void produces_note_refusal(struct session *session, const struct lane_attempt *attempt,
+                           enum wire_error code)
 {
-    if (lane_attempt_is_repeat(attempt)) {
+    if (code == WIRE_BUSY || lane_attempt_is_repeat(attempt)) {
         produces_refuse_next(session);
     }
 }
@@ -306,7 +307,6 @@ static int await_causes(struct queued_produce *queued)
                        "nothing was stored: this client's previous write has not reached this node "
                        "yet; try again, or see `weir cluster status`");
     } else if (result < 0) {
-        produces_refuse_next(queued->session);
         produce_refuse(queued, WIRE_BUSY, "out of memory: nothing was stored");
     }
     return result;

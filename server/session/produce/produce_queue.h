@@ -71,9 +71,10 @@ void produces_note_attempt(struct session *session, uint64_t number);
 // A produce was refused for a reason that may pass: refuses those pipelined after it, too.
 void produces_refuse_next(struct session *session);
 
-// An attempt was refused before it reached the store. If it is a repeat, an earlier attempt may
-// still be stored, whatever the reason was, so the produces after it must not overtake it.
-void produces_note_refusal(struct session *session, const struct lane_attempt *attempt);
+// An attempt was refused before it reached the store. The produces after it must not overtake it if
+// the client sends it again (BUSY), or if it is a repeat: an earlier attempt may still be stored.
+void produces_note_refusal(struct session *session, const struct lane_attempt *attempt,
+                           enum wire_error code);
 
 // A repeat is not settled, or an attempt is obsolete. The client continues on another connection,
 // so the produces that it has pipelined on this one are refused, however late they arrive.

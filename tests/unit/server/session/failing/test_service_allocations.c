@@ -179,12 +179,14 @@ static void turn(struct conversation *conversation)
     is_armed = false;
 }
 
-// Everything that was sent is whole frames of known replies. Returns how many produces were
-// acknowledged.
+// Everything that was sent is whole frames of known replies, and no produce has overtaken one that
+// the client will send again. Returns how many produces were acknowledged.
 static unsigned check_received(const struct conversation *conversation)
 {
     struct bytes rest = buffer_bytes(&conversation->received);
     unsigned produced = 0;
+    uint64_t first_busy = UINT64_MAX; // of the produces
+    uint64_t last_produced = 0;
     while (rest.length > 0) {
         struct bytes message;
         struct reply reply;
@@ -193,7 +195,13 @@ static unsigned check_received(const struct conversation *conversation)
         ck_assert_int_eq(frame_next(&rest, FRAME_BYTES_MAX, &message, &needed), 0);
         ck_assert_int_eq(reply_decode(message, &reply, &reason), 0);
         produced += reply.kind == REPLY_PRODUCED;
+        last_produced = reply.kind == REPLY_PRODUCED ? reply.id : last_produced;
+        if (reply.kind == REPLY_ERROR && reply.error.code == WIRE_BUSY && reply.id >= 20 &&
+            reply.id < first_busy) {
+            first_busy = reply.id;
+        }
     }
+    ck_assert_uint_lt(last_produced, first_busy);
     return produced;
 }
 
