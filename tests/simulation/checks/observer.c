@@ -317,6 +317,24 @@ static bool is_empty_so_far(struct machine *machine, uint16_t actor, uint32_t in
     return false;
 }
 
+// A damaged header says nothing.
+static bool is_stored_as_open(struct machine *machine, uint16_t actor, uint64_t counter)
+{
+    struct chunk_place place;
+    uint8_t key[EVENT_ID_KEY_LENGTH];
+    struct buffer chunk = {0};
+    struct chunk_header header = {0};
+    if (strand_place_of(machine->store, actor, counter, &place) != 0) {
+        return false;
+    }
+    event_id_encode_key((struct event_id){.counter = place.first, .actor = actor}, key);
+    bool is_read =
+        disk_get(machine->store->log, LOG_CHUNKS, bytes_of(key, sizeof key), &chunk) == 0 &&
+        chunk_header_parse(buffer_bytes(&chunk), &header) == 0;
+    buffer_deinit(&chunk);
+    return is_read && header.open > 0;
+}
+
 // A strand may end inside a produce only where the operator has given up a part of that produce:
 // with the lost range itself, or right before it. The cut of a branch may also take an empty range
 // that begins inside a produce; branch_is_over has checked that its events are all removed.
@@ -328,7 +346,8 @@ static bool may_end_with(struct machine *machine, uint16_t actor, uint32_t index
     const struct history_chunk *chunk = &strand->chunks[index];
     const struct event_id end = {.counter = chunk->last, .actor = actor};
     if (chunk->is_complete || event_id_compare(end, machine->branch_cut) == 0 ||
-        is_empty_so_far(machine, actor, index)) {
+        (is_empty_so_far(machine, actor, index) &&
+         !is_stored_as_open(machine, actor, chunk->last))) {
         return true;
     }
     bool is_rest_lost = index + 1 < strand->chunks_count && chunk[1].is_lost;
