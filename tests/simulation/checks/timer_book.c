@@ -131,6 +131,7 @@ struct machine *timer_book_leader(const struct world *world)
 }
 
 // Whether the leader, at some time since the timer was sent, could not know that it was ahead.
+// A clone has the same actor, so either of the two may be the leader.
 static bool may_trust_fast_clock(const struct timer_book *book, const struct timed_event *timer)
 {
     const struct world *world = book->world;
@@ -138,7 +139,7 @@ static bool may_trust_fast_clock(const struct timer_book *book, const struct tim
     for (unsigned i = 0; i < world->machines_count; i++) {
         const struct machine *machine = world->machines[i];
         const struct sweeping *sweeping = &machine->sweeping;
-        if ((leader ? machine == leader : machine->disk_life > 0) &&
+        if ((leader ? machine->identity.actor == leader->identity.actor : machine->disk_life > 0) &&
             sweeping->unconfirmed_ns >= book->requests[timer->request].sent_at.ns &&
             timer->due_ms <= world_true_ms(world, world->schedule.now) +
                                  (uint64_t)sweeping->ahead_ms + ROUNDING_MS) {
