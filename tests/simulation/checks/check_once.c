@@ -6,6 +6,8 @@
 #include <inttypes.h>
 
 #include "proto/model/cluster/format.h"
+#include "replication/replica_state.h"
+#include "server/cluster/cluster_state.h"
 #include "tests/simulation/checks/branch.h"
 #include "tests/simulation/checks/check_causes.h"
 #include "tests/simulation/harness/machine.h"
@@ -220,6 +222,13 @@ struct witnesses {
     bool are_members; // to the asked machine
 };
 
+static bool is_retired_at(const struct machine *asked, uint16_t actor)
+{
+    const struct member *member =
+        asked->node ? membership_of_actor(&asked->service->cluster->replica->members, actor) : NULL;
+    return member && member->is_retired;
+}
+
 static struct witnesses look_at_witnesses(struct world *world, const struct refused_attempt *asked)
 {
     const struct produce_tag *tag = asked->tag;
@@ -227,7 +236,8 @@ static struct witnesses look_at_witnesses(struct world *world, const struct refu
     uint32_t named_count = 0;
     for (unsigned i = 0; i < world->machines_count; i++) {
         bool is_named = produce_tag_names(tag, &world->machines[i]->identity.node);
-        named_count += is_named;
+        named_count += is_named && !is_retired_at(world->machines[asked->machine],
+                                                  world->machines[i]->identity.actor);
         if (is_named || tag->nodes_count == 0 || i == asked->machine) {
             found.are_sound &= health_is_pair_sound(world, asked->machine, i, asked->sent_ns);
             found.may_forget |= health_of(world, i)->may_forget;
