@@ -102,6 +102,33 @@ static bool are_gaps_equal(const struct buffer *a, const struct buffer *b)
     return is_equal;
 }
 
+// A length may count an event that was removed singly. The rows stop doing so when the sweep has
+// dropped it at the start of the stream, and the cache only at the next removal.
+static bool has_sweep_raised_floor(struct machine *machine, const struct store_port *port,
+                                   const struct key_rows *cached, const struct key_rows *logged)
+{
+    const struct trimmed *before = &cached->trimmed;
+    const struct trimmed *now = &logged->trimmed;
+    if (before->floor >= now->floor ||
+        trimmed_length(before, before->version) <= trimmed_length(now, now->version)) {
+        return false;
+    }
+    struct row_lookup first = {ROW_NUMBER, cached->lookups[0].name, .number = before->floor + 1};
+    struct read read;
+    prepare_read(port, READ_ROWS, &read);
+    read.rows = (struct read_rows){.lookups = &first, .lookups_count = 1};
+    const bool has_row = read_step_rows(machine->store, &read) == 0 && first.is_found &&
+                         first.row.number == first.number;
+    read_deinit(&read);
+    return !has_row;
+}
+
+static bool are_removals_equal(const struct trimmed *a, const struct trimmed *b)
+{
+    return a->floor == b->floor && a->gap_numbers == b->gap_numbers &&
+           are_gaps_equal(&a->gaps, &b->gaps);
+}
+
 static bool are_rows_equal(const struct key_rows *a, const struct key_rows *b)
 {
     const struct row *last = &a->lookups[0].row;
@@ -110,10 +137,7 @@ static bool are_rows_equal(const struct key_rows *a, const struct key_rows *b)
            event_id_compare(last->id, other->id) == 0 &&
            a->lookups[0].is_known == b->lookups[0].is_known &&
            a->lookups[2].is_found == b->lookups[2].is_found && first_number(a) <= first_number(b) &&
-           a->trimmed.version == b->trimmed.version && a->trimmed.time_ms == b->trimmed.time_ms &&
-           a->trimmed.floor == b->trimmed.floor &&
-           a->trimmed.gap_numbers == b->trimmed.gap_numbers &&
-           are_gaps_equal(&a->trimmed.gaps, &b->trimmed.gaps);
+           a->trimmed.version == b->trimmed.version && a->trimmed.time_ms == b->trimmed.time_ms;
 }
 
 static const char *describe_rows(const struct key_rows *rows, char text[static DESCRIPTION_BYTES])
@@ -140,7 +164,9 @@ static void check_rows(struct machine *machine, struct store_port *port, const c
     if (is_read && !is_hit) {
         read_note_newest(machine->store, &logged.read);
     } else if (is_read && logged.read.rows.ordinal == cached.read.rows.ordinal &&
-               !are_rows_equal(&cached, &logged)) {
+               !(are_rows_equal(&cached, &logged) &&
+                 (are_removals_equal(&cached.trimmed, &logged.trimmed) ||
+                  has_sweep_raised_floor(machine, port, &cached, &logged)))) {
         char texts[2][DESCRIPTION_BYTES];
         world_violation(machine->world, "newest", "the cache of m%u gives %s %s; its rows give %s",
                         machine->index, name, describe_rows(&cached, texts[0]),
