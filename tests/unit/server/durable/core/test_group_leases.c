@@ -90,6 +90,29 @@ START_TEST(a_holder_that_leaves_asks_for_no_checkpoint)
 }
 END_TEST
 
+// Records come by actor, but an event of one actor may be the cause of another actor's event.
+START_TEST(inherited_leases_are_listed_in_the_order_of_the_log)
+{
+    ck_assert_uint_eq(ack(&fixture, HOLDER, 1, 1, 4), 4);
+    offer(&fixture, 3, 10, 1);
+    offer(&fixture, 2, 11, 1);
+    for (uint16_t actor = 2; actor <= 3; actor++) {
+        const struct group_record lease = {
+            .first = {.counter = 13 - actor, .actor = actor},
+            .count = 1,
+            .attempts = 1,
+            .holder = HOLDER,
+            .due = instant_add(fixture.now, duration_ms(1000)),
+        };
+        ck_assert_int_eq(group_inherit(fixture.group, &lease), 0);
+    }
+    struct group_action runs[2];
+    ck_assert_uint_eq(group_list_in_flight(fixture.group, HOLDER, runs, 2), 2);
+    ck_assert_uint_eq(runs[0].run.first, 10);
+    ck_assert_uint_eq(runs[1].run.first, 11);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("group leases");
@@ -98,5 +121,6 @@ int main(void)
                     setup, teardown);
     suite_add_story(suite, a_holder_gets_no_more_and_lists_the_events_that_it_has, setup, teardown);
     suite_add_story(suite, a_holder_that_leaves_asks_for_no_checkpoint, setup, teardown);
+    suite_add_story(suite, inherited_leases_are_listed_in_the_order_of_the_log, setup, teardown);
     return check_main(suite);
 }
