@@ -121,6 +121,20 @@ static bool reaches_reader(const struct stream *stream, const struct known_remov
     return reaches;
 }
 
+// Holes have no names until their removals arrive, so an `rm` must include them. Only a reader that
+// has accounted for those removals can tell them from its own events.
+static bool includes_unknown_holes(const struct trial *trial, const struct known_removal *known)
+{
+    const struct removal_book *book = &trial->stream->world->removals;
+    for (uint32_t i = 0; known->had_unknown_holes && i < book->removals_count; i++) {
+        if (version_vector_covers(&known->sources, book->removals[i].id) &&
+            !is_accounted(trial, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 // Returns the exceptions by which the removal may tell the reader again of an old loss. A removal
 // with sources names the earlier removals of its events. That spares a reader who has accounted for
 // all of them, but only if the writer knew them.
@@ -133,6 +147,7 @@ static uint64_t allowances_to_repeat(const struct trial *trial, uint32_t removal
         return is_cumulative ? ALLOWANCE(POSITION_REPEATED) : ALLOWANCE(TWO_WRITERS);
     }
     uint64_t allowances = known->writer_knew_all ? 0 : ALLOWANCE(TWO_WRITERS);
+    allowances |= includes_unknown_holes(trial, known) ? ALLOWANCE(RM_AT_HOLES) : 0;
     for (uint32_t i = 0; i < removal; i++) {
         if ((book->removals[i].names & known->names) && !is_accounted(trial, i)) {
             return allowances | ALLOWANCE(SOME_SOURCES);
@@ -284,20 +299,6 @@ static uint64_t allowances_of_sources(const struct trial *trial, uint32_t remova
         has_new |= !is_accounted(trial, i);
     }
     return has_new ? allowances : 0;
-}
-
-// Holes have no names until their removals arrive, so an `rm` must include them. Only a reader that
-// has accounted for those removals can tell them from its own events.
-static bool includes_unknown_holes(const struct trial *trial, const struct known_removal *known)
-{
-    const struct removal_book *book = &trial->stream->world->removals;
-    for (uint32_t i = 0; known->had_unknown_holes && i < book->removals_count; i++) {
-        if (version_vector_covers(&known->sources, book->removals[i].id) &&
-            !is_accounted(trial, i)) {
-            return true;
-        }
-    }
-    return false;
 }
 
 static bool is_cause(const struct trial *trial, uint32_t removal)
