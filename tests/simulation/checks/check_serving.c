@@ -37,7 +37,7 @@ static bool is_node_well(const struct device_connection *connection, int64_t sin
     }
     const struct machine_health *health = health_of(machine->world, machine->index);
     int64_t fault_ns = MAX(MAX(health->sick_ns, health->stalled_ns), machine->full_until.ns);
-    return fault_ns < since_ns - duration_ms(RECOVERY_MS).ns;
+    return MAX(fault_ns, health->closed_ns) < since_ns - duration_ms(RECOVERY_MS).ns;
 }
 
 void serving_check_wait(const struct device_connection *connection)

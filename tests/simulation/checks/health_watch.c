@@ -81,6 +81,7 @@ void health_observe(const struct machine *machine)
         return;
     }
     health->sick_ns = is_sick(machine) ? now_ns : health->sick_ns;
+    health->closed_ns = machine->service->cluster->access.is_closed ? now_ns : health->closed_ns;
     if (health->joined_ns == 0 && atomic_load(&machine->node->view.may_produce)) {
         health->joined_ns = now_ns;
     }

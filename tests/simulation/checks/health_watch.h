@@ -12,6 +12,7 @@ struct world;
 // Each time is the last at which the condition held.
 struct machine_health {
     int64_t sick_ns;       // it was down, slow, full or damaged, or took no produces
+    int64_t closed_ns;     // it served no client, because it knew that it lacked changes of access
     int64_t stalled_ns;    // it was frozen, or the way to its clients was not sound
     int64_t alone_ns;      // it knew of no other member
     int64_t miscounted_ns; // its members were not all the machines
