@@ -5,6 +5,8 @@
 
 #include "replication/fitness.h"
 
+#include <sys/param.h>
+
 #include "replication/replica_state.h"
 
 enum {
@@ -25,15 +27,16 @@ struct event_id replica_own_branch(const struct replica *replica)
                 : (struct event_id){0};
 }
 
-static bool is_reached_by_others(const struct replica *replica, uint16_t actor)
+static uint64_t reach_by_others(const struct replica *replica, uint16_t actor)
 {
+    uint64_t reach = REACHES_NOT;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         const struct link *link = &replica->links[i];
-        if (link_speaks_for(link, link->actor) && version_vector_get(&link->reaches, actor) > 0) {
-            return true;
+        if (link_speaks_for(link, link->actor)) {
+            reach = MAX(reach, version_vector_get(&link->reaches, actor));
         }
     }
-    return false;
+    return reach;
 }
 
 static void find_indirect_members(struct replica *replica)
@@ -48,8 +51,10 @@ static void find_indirect_members(struct replica *replica)
             continue;
         }
         const struct member *member = membership_of_node(&replica->members, &target->node);
-        if (member && member_is_active_node(member) &&
-            is_reached_by_others(replica, member->actor)) {
+        const bool is_active = member && member_is_active_node(member);
+        const uint64_t reach = is_active ? reach_by_others(replica, member->actor) : REACHES_NOT;
+        if (reach != REACHES_NOT) {
+            found.send_late[found.count] = reach == REACHES_LATE_SENDER;
             found.actors[found.count++] = member->actor;
         }
     }

@@ -22,6 +22,7 @@ enum fitness { // the best first
 struct indirect_members {
     uint16_t count;
     uint16_t actors[LINKS_FULL_MESH]; // the rest is zero
+    bool send_late[LINKS_FULL_MESH];  // see struct replica_link
 };
 
 static inline bool indirect_members_has(const struct indirect_members *members, uint16_t actor)

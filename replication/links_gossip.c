@@ -81,6 +81,7 @@ static bool gossip_send(struct replica *replica, struct link *link)
             .run = target->is_self ? replica->config.run : starting_run_of(replica, &target->node),
             .is_reachable = target->is_self || (other && !other->is_copy),
             .address = address_of(replica, target),
+            .sends_late = other && (other->note_flags & NOTE_SENDS_LATE),
         };
     }
     struct peer_message message = {
@@ -137,9 +138,11 @@ void links_members(struct replica *replica, struct link *link, const struct peer
         if (uuid_equal(&note->node, &replica->config.node)) {
             continue;
         }
+        const enum link_reach reach = !note->is_reachable ? REACHES_NOT
+                                      : note->sends_late  ? REACHES_LATE_SENDER
+                                                          : REACHES;
         // Without memory, a broken connection goes unnoticed.
-        if (note->actor != 0 &&
-            !version_vector_set(&link->reaches, note->actor, note->is_reachable)) {
+        if (note->actor != 0 && !version_vector_set(&link->reaches, note->actor, reach)) {
             replica->fitness.look_at = replica->now;
         }
         gossip_address(replica, &note->node, note->address, note->run.number);

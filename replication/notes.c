@@ -291,6 +291,9 @@ void notes_received(struct replica *replica, struct link *link, const struct pee
     if (!link->is_noted && !version_vector_includes(&replica->held, &link->held)) {
         (void)!version_vector_copy(&link->first_held, &link->held); // or the note comes later
     }
+    if ((link->note_flags ^ note->flags) & NOTE_SENDS_LATE) {
+        gossip_changed(replica, &link->node);
+    }
     link->note_flags = note->flags;
     link->is_noted |= (note->flags & NOTE_WHOLE) != 0;
     bool is_wanted = (note->flags & NOTE_STABLE_WANTED) != 0;

@@ -37,6 +37,8 @@ enum {
 };
 
 // What one peer's link is, from LINK_UP to LINK_DOWN.
+enum link_reach { REACHES_NOT, REACHES, REACHES_LATE_SENDER };
+
 struct link {
     link_id id;
     uint64_t dial;
@@ -71,7 +73,7 @@ struct link {
     struct hash128 *hashes;     // of held.entries, one by one
     uint32_t hashes_capacity;
     struct version_vector told;       // what our notes have told it
-    struct version_vector reaches;    // 1 for each member that its gossip says it has a link to
+    struct version_vector reaches;    // an enum link_reach for each member, by its gossip
     struct version_vector first_held; // by its first note, until this node holds as much
     uint32_t told_flags;              // the flags of the last note to it
     uint32_t note_flags;              // the flags of the last note from it

@@ -203,7 +203,8 @@ static void unpack_members(struct unpack *unpack, struct peer_scratch *scratch,
         entries[i].run.random = unpack_uint(unpack, UINT64_MAX, "the run's number");
         entries[i].is_reachable = unpack_bool(unpack, "whether it is reachable");
         entries[i].address = unpack_address(unpack);
-        unpack_skip(unpack, more, "an entry");
+        entries[i].sends_late = more > 0 && unpack_bool(unpack, "whether it sends late");
+        unpack_skip(unpack, more - (more > 0), "an entry");
     }
 }
 

@@ -95,13 +95,16 @@ static void pack_members(struct pack *pack, const struct peer_members *members)
     pack_array(pack, members->count);
     for (uint32_t i = 0; i < members->count; i++) {
         const struct member_note *member = &members->entries[i];
-        pack_array(pack, 6);
+        pack_array(pack, 6 + member->sends_late);
         pack_uuid(pack, &member->node);
         pack_uint(pack, member->actor);
         pack_uint(pack, member->run.number);
         pack_uint(pack, member->run.random);
         pack_bool(pack, member->is_reachable);
         pack_text_within(pack, member->address, PEER_ADDRESS_BYTES_MAX);
+        if (member->sends_late) {
+            pack_bool(pack, true);
+        }
     }
 }
 

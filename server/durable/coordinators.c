@@ -189,6 +189,11 @@ bool coordinators_sends_late(const struct coordinators *coordinators, uint16_t a
             return coordinators->others[i].sends_late;
         }
     }
+    for (uint32_t i = 0; i < coordinators->indirect.count; i++) {
+        if (coordinators->indirect.actors[i] == actor) {
+            return coordinators->indirect.send_late[i];
+        }
+    }
     return false;
 }
 

@@ -49,7 +49,7 @@ bool coordinators_set_fitness(struct coordinators *coordinators, link_id link,
 // Whether this node has a link to the member.
 bool coordinators_has_member(const struct coordinators *coordinators, uint16_t actor);
 
-// Whether the member is linked, and says that its new events wait behind a backlog.
+// Whether the member says, here or to a linked member, that its new events wait behind a backlog.
 bool coordinators_sends_late(const struct coordinators *coordinators, uint16_t actor);
 
 // The link to the one that coordinates; 0: this node does.

@@ -137,13 +137,14 @@ struct peer_promises {
     uint32_t count;
 };
 
-// What is known of a member that is no event: gossip, it decides nothing but links and runs.
+// What is known of a member that is no event: gossip, it decides nothing but links, runs and waits.
 struct member_note {
     struct uuid node;
     uint16_t actor;
     struct run run;    // the newest that is known
     bool is_reachable; // the sender has a link to it
     struct bytes address;
+    bool sends_late; // it has told the sender NOTE_SENDS_LATE
 };
 
 struct peer_members {

@@ -108,6 +108,10 @@ START_TEST(a_node_is_behind_while_only_others_reach_a_member)
     ck_assert_int_eq(own_fitness(), FITNESS_GOOD);
     fixture_run(400);
     ck_assert_int_eq(own_fitness(), FITNESS_BEHIND);
+    ck_assert(!replica_indirect_members(fixture.replica).send_late[0]);
+    note.sends_late = true;
+    fixture_send(2, gossip);
+    ck_assert(replica_indirect_members(fixture.replica).send_late[0]);
     note.is_reachable = false;
     fixture_send(2, gossip);
     ck_assert_int_eq(own_fitness(), FITNESS_GOOD);

@@ -65,6 +65,7 @@ static void assert_same_members(const struct peer_members *a, const struct peer_
         ck_assert_uint_eq(a->entries[i].run.random, b->entries[i].run.random);
         ck_assert_int_eq(a->entries[i].is_reachable, b->entries[i].is_reachable);
         assert_same_text(a->entries[i].address, b->entries[i].address);
+        ck_assert(a->entries[i].sends_late == b->entries[i].sends_late);
     }
 }
 

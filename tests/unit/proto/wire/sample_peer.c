@@ -146,6 +146,7 @@ static void sample_members(struct sample *sample, struct peer_members *members)
             .run = {.number = number(sample, 64), .random = number(sample, 64)},
             .is_reachable = toss(sample),
             .address = text(sample, PEER_ADDRESS_BYTES_MAX),
+            .sends_late = toss(sample),
         };
     }
 }
