@@ -54,9 +54,9 @@ static void observe_links(const struct machine *machine, struct machine_health *
         int64_t apart_ns =
             is_linked ? unsound_ns(world, machine->index, i) : world->schedule.now.ns;
         health->apart_ns[i] = MAX(health->apart_ns[i], apart_ns);
-        if (!network_path(&world->network, i, machine->index)->is_blocked) {
-            health->heard_ns = world->schedule.now.ns;
-        }
+        const struct path *path = network_path(&world->network, i, machine->index);
+        health->heard_ns =
+            MAX(health->heard_ns, path->is_blocked ? path->cut_at.ns : world->schedule.now.ns);
     }
 }
 

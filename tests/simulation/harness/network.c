@@ -439,6 +439,7 @@ void network_cut(struct connection *connection)
         struct stream *stream = &connection->streams[i];
         size_t under_way = stream_waiting(stream) - stream->arrived;
         stream->arrived += (size_t)random_below(connection->network->random, under_way + 1);
+        path_of(stream)->cut_at = connection->network->schedule->now;
         stream->has_ended = true;
         drop(stream);
         tell(connection->ends[1 - i]);

@@ -47,7 +47,8 @@ struct path {
     struct line *line;            // NULL, or one of the network's; ns_per_kib is 0 then
     bool is_blocked;              // nothing arrives until it is not
     struct instant blocked_until; // when it was that last
-    struct instant slow_until;    // the last bytes that left while it was slow arrive by then
+    struct instant cut_at; // a connection, which delivers some of its bytes even if it is blocked
+    struct instant slow_until; // the last bytes that left while it was slow arrive by then
 };
 
 struct network {
