@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "proto/model/cluster/tick.h"
 #include "proto/model/events/event.h"
 #include "proto/model/mqtt/session_record.h"
 #include "tests/simulation/harness/machine.h"
@@ -476,6 +477,25 @@ bool device_book_has_late_record(const struct device_book *book, unsigned device
         const struct history_strand *strand = book->world->history.strands[id.actor];
         uint32_t index = history_event_above(strand, id.counter - 1);
         if (history_chunk_of(strand, index)->last_at.ns >= since_ns) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool device_book_has_record_ahead(const struct device_book *book, unsigned device,
+                                  const struct machine *machine)
+{
+    enum { TICKS_APART_MAX = 13 }; // with right clocks
+    bool has_wrong_clock = false;
+    for (unsigned i = 0; i < book->world->machines_count; i++) {
+        const struct sweeping *sweeping = &book->world->machines[i]->sweeping;
+        has_wrong_clock |= sweeping->ahead_ms > 0 || sweeping->behind_ms > 0;
+    }
+    for (uint32_t i = 0; has_wrong_clock && machine->store && i < book->records_count; i++) {
+        if (book->records[i].device == device &&
+            tick_of(book->records[i].id.counter) >
+                tick_of(store_clock(machine->store)) + TICKS_APART_MAX) {
             return true;
         }
     }

@@ -330,7 +330,14 @@ static bool take_filter_ack(struct device *device, const struct control_packet *
     } else if (packet->code != MIN(options & 3, 1)) {
         return false;
     } else if (!device->is_guest) { // it may lose its rights
-        session_view_subscribe(&device->view, filter, packet->code == 1 && !has_doubts(device),
+        struct world *world = device->all->world;
+        const bool is_misdated = device_book_has_record_ahead(
+            device_book_of(device), device->index, world->machines[connection->mqtt.machine]);
+        if (is_misdated) {
+            exception_note(world, EXCEPTION_CLOCK_AHEAD);
+        }
+        session_view_subscribe(&device->view, filter,
+                               packet->code == 1 && !has_doubts(device) && !is_misdated,
                                !(options & FILTER_WITHOUT_RETAINED));
     }
     connection->requests[filter].type = 0;
