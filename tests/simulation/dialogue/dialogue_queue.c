@@ -497,7 +497,11 @@ static const char *apply_settle(struct queue *queue, const struct settling *sett
         unsigned delay_ms =
             settling->has_delay ? settling->delay_ms : backoff_ms(queue, job->refusals);
         job->backoff_from_ms = settling->has_delay ? 0 : settling->sent_ms;
+        // Leases that have ended may count as failures, and so prolong the backoff.
+        unsigned longest_ms =
+            settling->has_delay ? delay_ms : backoff_ms(queue, job->refusals + job->silences);
         refuse(queue, job, settling->sent_ms + delay_ms);
+        job->overdue_ms += longest_ms - delay_ms;
         return "settled";
     }
     job->is_recounted |= job->state == JOB_WAITING || is_at_other;
