@@ -93,10 +93,14 @@ void check_retained_values(struct world *world)
         if (world->violation.check || !world->machines[machine]->is_up) {
             continue; // a failed read has stopped it since the machines converged
         }
+        uint32_t before[TOPICS_COUNT]; // a will that nobody awaited may come during the visit
+        for (uint8_t topic = 0; topic < TOPICS_COUNT; topic++) {
+            before[topic] = device_book_newest(world->device_book, topic);
+        }
         bool has_values = visit(&visitor, world, machine);
         for (uint8_t topic = 0; has_values && topic < TOPICS_COUNT; topic++) {
             uint32_t newest = device_book_newest(world->device_book, topic);
-            if (visitor.values[topic] != newest) {
+            if (visitor.values[topic] != newest && visitor.values[topic] != before[topic]) {
                 world_violation(world, "retained",
                                 "m%u gives message %d as the value of %s, but message %d is the "
                                 "newest (-1: none)",
