@@ -601,6 +601,9 @@ static void on_reply(struct plain_client *plain, const struct reply *reply)
     operations_answer(&world->operations, index, world->schedule.now);
     take_answer(client, index, reply);
     const struct operation *operation = operation_at(client, index);
+    if (reply->kind == REPLY_NUMBERED && plain->machine < HOSTS_WITH_PATHS_MAX) {
+        world->voting.verdict_at[plain->machine] = world->schedule.now;
+    }
     if (world->is_traced) {
         struct reason text;
         operation_describe(&world->operations, index, &text);
@@ -620,8 +623,8 @@ static const struct plain_client_ops OPS = {.take = on_reply, .closed = on_close
 
 // --- Life --------------------------------------------------------------------------------------
 
-// Requests move up with each verdict that their node gets, which starts their time again. Only a
-// few can be ahead of one.
+// Requests move up with each verdict that their node gets or passes to its client, which starts
+// their time again. Only a few can be ahead of one.
 static bool has_moved_up(const struct machine *machine, struct instant since, int ms)
 {
     struct instant now = machine->world->schedule.now;
