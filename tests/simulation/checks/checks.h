@@ -87,6 +87,7 @@ void check_voters_are_chosen(struct world *world);
 struct copies {
     uint64_t applied;
     uint64_t duplicate;
+    uint64_t detours; // strands that come from another member than their writer, and may return
 };
 struct copies check_copies(const struct world *world);
 void check_redundancy(struct world *world, struct copies before);
