@@ -300,6 +300,7 @@ static void begin_candidacy(struct replica *replica)
     state->hash = head_hash(replica, series->open);
     state->found = (struct ballot){0};
     state->term_counter = 0;
+    state->term_began = (struct instant){0};
     begin_round(replica);
 }
 
@@ -454,6 +455,7 @@ static void propose_term(struct replica *replica, struct term_event *term)
         return;
     }
     state->term_counter = term->id.counter;
+    state->term_began = replica->now;
     begin_round(replica);
 }
 
@@ -468,6 +470,12 @@ static void begin_own_round(struct replica *replica)
     }
     if (is_term_pending(replica) || (is_opening && !series->has_all_news)) {
         return;
+    }
+    // If a TERM takes longer than a tick, renewals would otherwise leave no round for requests.
+    if (state->term_began.ns != 0) {
+        state->serves_until =
+            instant_add(replica->now, (struct duration){replica->now.ns - state->term_began.ns});
+        state->term_began = (struct instant){0};
     }
     if (is_opening && state->term_counter != 0) {
         state->phase = LEADING_SERVING;

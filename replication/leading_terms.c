@@ -64,7 +64,8 @@ static bool knows_event_above(const struct replica *replica, uint64_t counter)
 static bool is_lease_low(const struct replica *replica)
 {
     const struct series_state *series = &replica->series;
-    if (leading_counter(replica) + COUNTER_LEASE_STEP / 2 <= series->term.lease) {
+    if (leading_counter(replica) + COUNTER_LEASE_STEP / 2 <= series->term.lease ||
+        !instant_reached(series->leading.serves_until, replica->now)) {
         return false;
     }
     bool is_due = instant_reached(series->leading.renew_at, replica->now);

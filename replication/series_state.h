@@ -120,9 +120,11 @@ struct leading_state {
     uint64_t confirmed_round;
     uint64_t confirmed_head;
 
-    uint64_t term_counter;   // of the last TERM that this node proposed in this term; 0: none
-    uint64_t promised;       // the highest promise that this node made for the series
-    struct instant renew_at; // of a lease that the frontier does not need
+    uint64_t term_counter;       // of the last TERM that this node proposed in this term; 0: none
+    uint64_t promised;           // the highest promise that this node made for the series
+    struct instant renew_at;     // of a lease that the frontier does not need
+    struct instant term_began;   // of the TERM under way; zero once it is stored
+    struct instant serves_until; // it does not renew the lease before
     struct instant review_at;
     uint64_t reviewed_head; // a member that holds this much has caught up
 };

@@ -248,6 +248,27 @@ START_TEST(a_large_cluster_renews_its_lease_for_events_and_not_for_ticks)
 }
 END_TEST
 
+// On slow disks, the next tick has passed the new lease before its TERM is stored.
+START_TEST(renewals_of_the_lease_leave_time_for_requests)
+{
+    fixture_open();
+    fixture_lead();
+    (void)promise_up_to(fixture.term.lease + 5);
+    fixture_run(500);
+    fixture_finish_round();
+    const uint64_t counter = 4 * fixture.term.lease;
+    fixture.replica->clock = counter;
+    fixture_finish_round();
+    fixture_run(400);
+    ck_assert(fixture_status().may_propose);
+    fixture_run(600);
+    fixture_finish_round();
+    fixture_finish_round();
+    ck_assert_uint_gt(fixture.term.lease, counter);
+    fixture_close();
+}
+END_TEST
+
 START_TEST(the_next_term_begins_above_the_lease)
 {
     fixture_open();
@@ -576,6 +597,7 @@ int main(void)
     suite_add(suite, a_candidate_asks_for_the_accepted_slot_again_only_if_its_request_was_dropped);
     suite_add(suite, promises_stay_below_the_open_slot_and_the_lease);
     suite_add(suite, a_large_cluster_renews_its_lease_for_events_and_not_for_ticks);
+    suite_add(suite, renewals_of_the_lease_leave_time_for_requests);
     suite_add(suite, the_next_term_begins_above_the_lease);
     suite_add_loop(suite, a_later_term_of_another_leader_ends_the_term_before_the_head_moves, 0, 2);
     suite_add(suite, a_changed_incarnation_is_replaced_and_ends_the_term);
