@@ -108,6 +108,17 @@ static bool have_links_changed(const struct replica *replica)
     return replica->fitness.links_version != replica->links_state.version;
 }
 
+static bool feeds_slow_line(const struct replica *replica)
+{
+    for (uint32_t i = 0; i < replica->links_count; i++) {
+        const struct link *link = &replica->links[i];
+        if ((link->note_flags & NOTE_FETCHES_SLOWLY) && link->pulls.count > 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void fitness_step(struct replica *replica)
 {
     struct fitness_state *state = &replica->fitness;
@@ -133,6 +144,7 @@ void fitness_step(struct replica *replica)
     flags |= log->to_send == BACKLOG_LASTING ? NOTE_SENDS_LATE : 0;
     flags |= log->is_far_behind ? NOTE_FAR_BEHIND : 0;
     flags |= !is_full && replica_fetches_slowly(replica) ? NOTE_FETCHES_SLOWLY : 0;
+    flags |= feeds_slow_line(replica) ? NOTE_FEEDS_SLOW_LINE : 0;
     flags |= unconfirmed_has_spared_events(replica) ? NOTE_SPARES_EVENTS : 0;
     if (flags != state->note_flags) {
         state->note_flags = flags;

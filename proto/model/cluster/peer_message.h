@@ -117,6 +117,7 @@ enum peer_note_flag {
     NOTE_SENDS_LATE = 1 << 6,     // its new events wait behind a lasting backlog
     NOTE_FAR_BEHIND = 1 << 7,     // it has lacked the events of a majority for seconds
     NOTE_FETCHES_SLOWLY = 1 << 8, // a backlog is coming to it over a slow line
+    NOTE_FEEDS_SLOW_LINE = 1 << 9, // a member that pulls from it says that
 };
 
 struct peer_note {

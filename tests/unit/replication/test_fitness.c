@@ -119,6 +119,20 @@ START_TEST(a_node_is_behind_while_only_others_reach_a_member)
 }
 END_TEST
 
+START_TEST(a_node_hears_of_the_slow_line_of_a_member_that_only_others_reach)
+{
+    fixture_open_without_series();
+    const struct member_note note = {
+        .node = link_find(fixture.replica, 3)->node, .actor = 3, .is_reachable = true};
+    fixture_send(2, (struct peer_message){PEER_MEMBERS, .members = {.entries = &note, .count = 1}});
+    fixture_send(2, (struct peer_message){PEER_NOTE, .note.flags = NOTE_FEEDS_SLOW_LINE});
+    ck_assert(!replica_sees_slow_line(fixture.replica));
+    fixture_step((struct replica_event){.kind = REPLICA_LINK_DOWN, .link_down.id = 3});
+    ck_assert(replica_sees_slow_line(fixture.replica));
+    fixture_close();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("replication/fitness");
@@ -128,5 +142,6 @@ int main(void)
     suite_add_loop(suite, a_node_with_a_branch_is_behind_also_after_its_rescue, 0, 2);
     suite_add(suite, records_of_promises_do_not_pile_up_before_a_slow_disk);
     suite_add(suite, a_node_is_behind_while_only_others_reach_a_member);
+    suite_add(suite, a_node_hears_of_the_slow_line_of_a_member_that_only_others_reach);
     return check_main(suite);
 }
