@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <sys/param.h>
 
+#include "replication/replica_state.h"
 #include "replication/series_status.h"
 #include "server/cluster/cluster_state.h"
 #include "server/session/node.h"
@@ -511,6 +512,15 @@ static bool has_lost_job(const struct course *course, unsigned seat)
     return false;
 }
 
+// A member that starts after a crash, and lacks an answer, cannot know which jobs it had relayed.
+// So its new events follow all that the others reported, which may be the end of a backlog.
+static bool follows_guessed_causes(const struct course *course, unsigned seat)
+{
+    const struct machine *machine = machine_at(course, seat);
+    return machine->is_up && machine->service->cluster->replica->starting.lacks_answers &&
+           atomic_load(&machine->node->causes.has_overtaken);
+}
+
 // Returns the leader's seat as a set, which is empty if there is no leader.
 static unsigned watch_leader(struct course *course)
 {
@@ -588,7 +598,7 @@ static void watch_gaps(struct course *course)
         for (enum probe_kind kind = 0; seats_have(layout->near, seat) && kind < PROBES_MEASURED;
              kind++) {
             unsigned seats = probe_kind_needs_leader(kind) ? judged & ~leaderless : judged;
-            if (seats_have(seats, seat) &&
+            if (seats_have(seats, seat) && !follows_guessed_causes(course, seat) &&
                 (!probe_kind_listens(kind) || seats_have(seats, listener_of(layout, seat)))) {
                 note_gap(course, seat, kind, hardship);
             } else {
