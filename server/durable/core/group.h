@@ -237,7 +237,7 @@ consumer_id group_take_changed(struct group *group); // 0 if no watched consumer
 struct instant group_first_due(struct group *group, consumer_id id);
 
 // Fills in at most `max` deliveries with the events that an attached consumer has in flight, in the
-// order in which it got them. Returns their number.
+// order in which it got them, or in the reader's if it inherited some. Returns their number.
 struct group_action;
 uint32_t group_list_in_flight(struct group *group, consumer_id id, struct group_action *out,
                               uint32_t max);

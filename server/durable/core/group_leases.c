@@ -49,12 +49,34 @@ struct instant group_first_due(struct group *group, consumer_id id)
     return due;
 }
 
+// Restores the reader's order, in which causes come first. Events in flight do not use `place`.
+static void sort_leases(struct consumer *holder)
+{
+    struct tree sorted = {0};
+    uint64_t serial = 0;
+    LIST_FOR_EACH(&holder->in_flight, link)
+    {
+        struct segment *segment = container_of(link, struct segment, list);
+        segment->place = (struct tree_node){.high = segment->sequence, .low = serial++};
+        tree_insert(&sorted, &segment->place);
+    }
+    for (struct tree_node *node = sorted.first; node; node = node->next) {
+        struct segment *segment = container_of(node, struct segment, place);
+        list_remove(&segment->list);
+        list_append(&holder->in_flight, &segment->list);
+    }
+    holder->is_unsorted = false;
+}
+
 uint32_t group_list_in_flight(struct group *group, consumer_id id, struct group_action *out,
                               uint32_t max)
 {
     struct consumer *consumer = consumer_find(group, id);
     uint32_t count = 0;
     assert(consumer);
+    if (consumer->is_unsorted) {
+        sort_leases(consumer);
+    }
     LIST_FOR_EACH(&consumer->in_flight, link)
     {
         const struct segment *segment = container_of(link, struct segment, list);

@@ -387,6 +387,7 @@ void segment_claim(struct group *group, struct segment *segment, struct consumer
         segment->has_failed = false;
     }
     segment_hand_out(group, segment, consumer, now);
+    consumer->is_unsorted = true;
     segment->attempts -= continues_attempt;
     segment->is_claimed = true;
     client_ends_alone(group, consumer->client);
@@ -430,26 +431,13 @@ void segment_again(struct group *group, struct segment *segment, const struct en
     }
 }
 
-// Records come by actor. But a repeated TAKE gets the events in the order of this list, so it must
-// be that of the reader, in which causes come first.
-static void sort_into_in_flight(struct consumer *holder, struct segment *segment)
-{
-    struct list_node *next = &holder->in_flight;
-    list_remove(&segment->list);
-    while (next->previous != &holder->in_flight &&
-           container_of(next->previous, struct segment, list)->sequence > segment->sequence) {
-        next = next->previous;
-    }
-    list_insert_before(next, &segment->list);
-}
-
 static void restore_lease(struct group *group, struct segment *segment, struct consumer *holder,
                           struct instant due)
 {
     const struct instant records_due = group->records_due;
     group->is_in_flight_unsorted = true;
     segment_hand_out(group, segment, holder, (struct instant){.ns = due.ns - holder->ack_wait.ns});
-    sort_into_in_flight(holder, segment);
+    holder->is_unsorted = true;
     segment->is_claimed = true;
     group->records_due = records_due;
     consumer_changed(group, holder);

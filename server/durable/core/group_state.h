@@ -186,8 +186,9 @@ struct consumer {
     bool is_ready;     // is in group.ready
     bool is_holder;
     bool is_passive;
-    bool may_claim;  // as in group_consumer, until it is first chosen for a delivery
-    bool is_watched; // see group_watch
+    bool is_unsorted; // it has inherited or claimed events, which come in any order
+    bool may_claim;   // as in group_consumer, until it is first chosen for a delivery
+    bool is_watched;  // see group_watch
     bool is_bound;
     bool is_tried;           // is in group.silent
     bool is_silent;          // let an event go silent, and has said nothing since
