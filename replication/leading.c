@@ -15,7 +15,8 @@
 #include "replication/replica_state.h"
 
 enum {
-    STAND_MS_MIN = 30, // after a voter notices that there is no leader
+    SERVING_MS_MAX = 5000, // between two renewals of the lease; stable order waits meanwhile
+    STAND_MS_MIN = 30,     // after a voter notices that there is no leader
     STAND_MS_SPREAD = 300,
     YIELD_MS = 500,       // more, after it has let another candidate go first or has failed itself
     DOUBLINGS_MAX = 3,    // of YIELD_MS, one for each further candidacy that has failed
@@ -473,8 +474,10 @@ static void begin_own_round(struct replica *replica)
     }
     // If a TERM takes longer than a tick, renewals would otherwise leave no round for requests.
     if (state->term_began.ns != 0) {
+        const struct duration took = {replica->now.ns - state->term_began.ns};
         state->serves_until =
-            instant_add(replica->now, (struct duration){replica->now.ns - state->term_began.ns});
+            instant_earlier(instant_add(replica->now, took),
+                            instant_add(replica->now, duration_ms(SERVING_MS_MAX)));
         state->term_began = (struct instant){0};
     }
     if (is_opening && state->term_counter != 0) {
@@ -522,8 +525,10 @@ struct instant leading_deadline(const struct replica *replica)
     if (state->is_round_open) {
         return instant_earlier(state->resend_at, stalled_at(replica));
     }
-    return leading_may_propose(replica) ? INSTANT_NEVER
-                                        : instant_add(replica->now, duration_ms(SERIES_POLL_MS));
+    if (!leading_may_propose(replica)) {
+        return instant_add(replica->now, duration_ms(SERIES_POLL_MS));
+    }
+    return instant_reached(state->serves_until, replica->now) ? INSTANT_NEVER : state->serves_until;
 }
 
 // --- Serving -----------------------------------------------------------------------------------

@@ -261,6 +261,7 @@ START_TEST(renewals_of_the_lease_leave_time_for_requests)
     fixture_finish_round();
     fixture_run(400);
     ck_assert(fixture_status().may_propose);
+    ck_assert_int_le(leading_deadline(fixture.replica).ns, fixture.now.ns + duration_ms(100).ns);
     fixture_run(600);
     fixture_finish_round();
     fixture_finish_round();
