@@ -124,7 +124,7 @@ void ticks_find_witness(struct replica *replica)
     struct ticks_state *state = &replica->ticks;
     for (uint32_t i = 0; i < replica->links_count; i++) {
         const struct link *link = &replica->links[i];
-        if (link->is_witness && link->is_noted &&
+        if (link->is_witness && link->is_noted && !link->is_copy &&
             (!state->has_witness || link->whole_heard.ns > state->heard_at.ns)) {
             state->heard_at = link->whole_heard;
             state->heard_tick = highest_tick(replica);
