@@ -164,6 +164,9 @@ static void submit_produce(struct session *session, uint64_t id, struct request_
     if (error == WIRE_DENIED && !numbered->is_audited) {
         audit_trims(session, numbered->steps, (struct bytes){0}, error, reason.text);
     }
+    if (error == WIRE_BUSY) {
+        produces_break_pipeline(session);
+    }
     if (error && draft.has_bad_part) {
         refuse_part(session, id, error, draft.bad_part, &reason);
         return;

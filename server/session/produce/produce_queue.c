@@ -377,7 +377,11 @@ static enum passage settle_earlier_copy(struct queued_produce *queued)
 
 static enum passage pass_first(struct queued_produce *queued)
 {
-    bool is_stopped = !queued->append && queued->session->has_numbered_failed;
+    const struct session *session = queued->session;
+    if (queued->append && !instant_reached(session->refuses_until, session->service->now)) {
+        return PASSAGE_OPEN; // to be refused now: it must not outwait the refusal before it
+    }
+    bool is_stopped = !queued->append && session->has_numbered_failed;
     enum passage passage = queued->earlier_copy ? await_members(queued) : PASSAGE_OPEN;
     if (passage == PASSAGE_OPEN && queued->wait && !is_stopped) {
         passage = await_events(queued);

@@ -535,6 +535,31 @@ START_TEST(an_invalid_attempt_stops_its_pipeline_only_if_it_is_a_repeat)
 }
 END_TEST
 
+// The second produce would wait for its parent until the second of refusals is over.
+START_TEST(a_queued_produce_cannot_outwait_the_refusal_before_it)
+{
+    begin();
+    add("/a", "1");
+    struct request request = produce_request(1);
+    request.produce.tag.attempt = (struct lane_attempt){.first = 1, .number = 2};
+    request.produce.after.cursor = bytes_of("\x81\x09\x05", 3);
+    request.produce.after.timeout_ms = 50;
+    client_submit(&client, &request);
+    clear();
+    add_with("/b", "", 0, next_id(1000));
+    request = produce_request(2);
+    request.produce.after.timeout_ms = 3000;
+    client_submit(&client, &request);
+    for (int ms = 0; ms < 4000; ms += 100) {
+        node_pass_ms(&fixture, 100);
+        client_run(&client);
+    }
+    ck_assert_uint_eq(client_answer(&client, 1)->code, WIRE_TIMEOUT);
+    ck_assert_uint_eq(client_answer(&client, 2)->code, WIRE_NOT_MEMBER);
+    end();
+}
+END_TEST
+
 // The store has no actor for the first attempt. It has one again for the second, which is launched
 // before the session knows of the refusal.
 START_TEST(an_error_of_the_store_stops_its_pipeline)
@@ -638,6 +663,7 @@ int main(void)
     suite_add(suite, space_that_returns_lets_no_produce_overtake_a_refused_one);
     suite_add(suite, a_refusal_stops_a_tagged_pipeline_however_late_its_rest_comes);
     suite_add_loop(suite, an_invalid_attempt_stops_its_pipeline_only_if_it_is_a_repeat, 0, 2);
+    suite_add(suite, a_queued_produce_cannot_outwait_the_refusal_before_it);
     suite_add(suite, an_error_of_the_store_stops_its_pipeline);
     suite_add(suite, failed_sync_is_an_unknown_outcome_and_fatal);
     return check_main(suite);
