@@ -219,3 +219,13 @@ void access_book_check_open(const struct access_book *book, const struct machine
         }
     }
 }
+
+bool access_book_is_behind(const struct access_book *book, const struct machine *machine)
+{
+    for (uint32_t i = 0; i < book->count; i++) {
+        if (!version_vector_covers(&machine->store->published.vector, book->rules[i].id)) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -31,6 +31,9 @@ enum {
 uint32_t access_book_rights(const struct access_book *book, const struct machine *machine,
                             const uint8_t hash[HMAC_LENGTH]);
 
+// Whether some disk has stored an event of access that this running machine lacks.
+bool access_book_is_behind(const struct access_book *book, const struct machine *machine);
+
 // Whether this ON was stored, all machines are up, and none of them holds it.
 bool access_book_is_lost(const struct access_book *book, const struct uuid *on);
 

@@ -102,6 +102,29 @@ static bool are_gaps_equal(const struct buffer *a, const struct buffer *b)
     return is_equal;
 }
 
+static bool is_in_gap(const struct trimmed *trimmed, uint64_t number)
+{
+    for (size_t i = 0; i < gaps_count(&trimmed->gaps); i++) {
+        const struct gap gap = gaps_items(&trimmed->gaps)[i];
+        if (gap.first <= number && number <= gap.last) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_swept(struct machine *machine, const struct store_port *port, struct bytes name,
+                     uint64_t number)
+{
+    struct row_lookup lookup = {ROW_NUMBER, name, .number = number};
+    struct read read;
+    prepare_read(port, READ_ROWS, &read);
+    read.rows = (struct read_rows){.lookups = &lookup, .lookups_count = 1};
+    const bool is_read = read_step_rows(machine->store, &read) == 0;
+    read_deinit(&read);
+    return is_read && (!lookup.is_found || lookup.row.number > number);
+}
+
 // A length may count an event that was removed singly. The rows stop doing so when the sweep has
 // dropped it at the start of the stream, and the cache only at the next removal.
 static bool has_sweep_raised_floor(struct machine *machine, const struct store_port *port,
@@ -109,18 +132,13 @@ static bool has_sweep_raised_floor(struct machine *machine, const struct store_p
 {
     const struct trimmed *before = &cached->trimmed;
     const struct trimmed *now = &logged->trimmed;
-    if (before->floor >= now->floor ||
-        trimmed_length(before, before->version) <= trimmed_length(now, now->version)) {
-        return false;
+    bool is_so = before->floor < now->floor;
+    for (uint64_t number = before->floor + 1; is_so && number <= now->version; number++) {
+        is_so = number > now->floor ? is_in_gap(before, number) == is_in_gap(now, number)
+                                    : is_in_gap(before, number) ||
+                                          is_swept(machine, port, cached->lookups[0].name, number);
     }
-    struct row_lookup first = {ROW_NUMBER, cached->lookups[0].name, .number = before->floor + 1};
-    struct read read;
-    prepare_read(port, READ_ROWS, &read);
-    read.rows = (struct read_rows){.lookups = &first, .lookups_count = 1};
-    const bool has_row = read_step_rows(machine->store, &read) == 0 && first.is_found &&
-                         first.row.number == first.number;
-    read_deinit(&read);
-    return !has_row;
+    return is_so;
 }
 
 static bool are_removals_equal(const struct trimmed *a, const struct trimmed *b)

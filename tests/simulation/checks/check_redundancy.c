@@ -41,8 +41,9 @@ void check_redundancy(struct world *world, struct copies before)
     struct copies now = check_copies(world);
     uint64_t applied = now.applied - before.applied;
     uint64_t duplicate = now.duplicate - before.duplicate;
+    uint64_t ended_detours = before.detours - MIN(now.detours, before.detours);
     // All chunks of one produce may be on their way while a better source is chosen.
-    const uint64_t allowed = PRODUCER_EVENTS_MAX * MAX(before.detours, 1);
+    const uint64_t allowed = PRODUCER_EVENTS_MAX * MAX(ended_detours, 1);
     if (applied >= EVENTS_MIN && duplicate > allowed && duplicate * 100 > applied) {
         world_violation(world, "redundancy",
                         "%" PRIu64 " events came once, %" PRIu64 " more came for nothing", applied,

@@ -37,7 +37,7 @@ static bool is_node_well(const struct device_connection *connection, int64_t sin
     }
     const struct machine_health *health = health_of(machine->world, machine->index);
     int64_t fault_ns = MAX(MAX(health->sick_ns, health->stalled_ns), machine->full_until.ns);
-    return MAX(fault_ns, health->closed_ns) < since_ns - duration_ms(RECOVERY_MS).ns;
+    return fault_ns < since_ns - duration_ms(RECOVERY_MS).ns;
 }
 
 void serving_check_wait(const struct device_connection *connection)
@@ -57,7 +57,10 @@ void serving_check_refusal(const struct device_connection *connection, const cha
 {
     const struct device *device = connection->device;
     int64_t since_ns = MIN(device_waiting_since_ns(connection), device_now_ns(device));
-    if (!device->is_guest && !machine_of(connection)->has_failed_read &&
+    const struct machine_health *health =
+        health_of(connection->mqtt.world, connection->mqtt.machine);
+    bool was_closed = health->closed_ns >= since_ns - duration_ms(RECOVERY_MS).ns;
+    if (!device->is_guest && !was_closed && !machine_of(connection)->has_failed_read &&
         is_node_well(connection, since_ns - duration_ms(ANSWER_MS).ns)) {
         world_violation(connection->mqtt.world, "serving", "m%u has no fault, and %s device %u",
                         connection->mqtt.machine, what, device->index);

@@ -321,7 +321,8 @@ static void take_state(struct device_book *book, const struct machine *writer, u
     world_trace(book->world, "record", device, record->id.counter, record->id.actor);
     book->records = memory_grow(book->records, &book->records_capacity, book->records_count + 1,
                                 sizeof *book->records);
-    book->records[book->records_count++] = (struct stored_record){record->id, device};
+    book->records[book->records_count++] =
+        (struct stored_record){record->id, device, record->clean_start};
     book->has_forgotten[device] |= !event_id_is_none(record->forgotten);
     // An abandoned CONNECT that is served late hides the receipts that its node lacks. If it asks
     // for a clean start, the node must discard them all.
@@ -494,7 +495,7 @@ bool device_book_has_record_ahead(const struct device_book *book, unsigned devic
     }
     for (uint32_t i = 0; has_wrong_clock && machine->store && i < book->records_count; i++) {
         if (book->records[i].device == device &&
-            tick_of(book->records[i].id.counter) >
+            tick_of(book->records[i].clean_start.counter) >
                 tick_of(store_clock(machine->store)) + TICKS_APART_MAX) {
             return true;
         }

@@ -55,6 +55,7 @@ struct stored_message {
 struct stored_record {
     struct event_id id;
     uint8_t device;
+    struct event_id clean_start; // the last one that it knows
 };
 
 // A message that a node has kept because it may be a repeat.
@@ -121,8 +122,8 @@ uint32_t device_book_newest(const struct device_book *book, uint8_t topic);
 bool device_book_find_debt(const struct device_book *book, struct reason *why_out);
 // Whether a record of the device went with a disk.
 bool device_book_has_lost_record(const struct device_book *book, unsigned device);
-// Whether a wrong clock has put a record of the device far ahead of this machine's ids. A clean
-// start in that record would then count as later than a SUBSCRIBE here.
+// Whether a wrong clock has put a clean start of the device far ahead of this machine's ids. It
+// would then count as later than a SUBSCRIBE here.
 bool device_book_has_record_ahead(const struct device_book *book, unsigned device,
                                   const struct machine *machine);
 // Whether the machine may have got another node's record of the device after this time.

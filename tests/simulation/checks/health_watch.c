@@ -6,6 +6,7 @@
 
 #include "server/cluster/cluster_state.h"
 #include "server/session/node.h"
+#include "tests/simulation/checks/access_book.h"
 #include "tests/simulation/harness/machine.h"
 
 // A link that died in silence is replaced by then, and a member that was slow has a new chance.
@@ -81,7 +82,10 @@ void health_observe(const struct machine *machine)
         return;
     }
     health->sick_ns = is_sick(machine) ? now_ns : health->sick_ns;
-    health->closed_ns = machine->service->cluster->access.is_closed ? now_ns : health->closed_ns;
+    if (machine->service->cluster->access.is_closed &&
+        access_book_is_behind(world->access, machine)) {
+        health->closed_ns = now_ns;
+    }
     if (health->joined_ns == 0 && atomic_load(&machine->node->view.may_produce)) {
         health->joined_ns = now_ns;
     }

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <sys/param.h>
 
-#include "replication/replica_state.h"
 #include "replication/series_status.h"
 #include "server/cluster/cluster_state.h"
 #include "server/session/node.h"
@@ -76,6 +75,7 @@ struct course {
     uint64_t skipped[SEATS_MAX]; // causes, in this life of the machine
     struct pause worst[SEATS_MAX][PROBES_MEASURED]; // by their share of the bound
     unsigned skipping;                              // seats that gave a cause up without an excuse
+    unsigned guessing;                              // see watch_guesses
 };
 
 static struct machine *machine_at(const struct course *course, unsigned seat)
@@ -514,11 +514,16 @@ static bool has_lost_job(const struct course *course, unsigned seat)
 
 // A member that starts after a crash, and lacks an answer, cannot know which jobs it had relayed.
 // So its new events follow all that the others reported, which may be the end of a backlog.
-static bool follows_guessed_causes(const struct course *course, unsigned seat)
+static void watch_guesses(struct course *course)
 {
-    const struct machine *machine = machine_at(course, seat);
-    return machine->is_up && machine->service->cluster->replica->starting.lacks_answers &&
-           atomic_load(&machine->node->causes.has_overtaken);
+    for (unsigned seat = 0; seat < course->layout.seats_count; seat++) {
+        const struct machine *machine = machine_at(course, seat);
+        if (!machine->is_up || !atomic_load(&machine->node->causes.has_overtaken)) {
+            course->guessing &= ~(1U << seat);
+        } else if (!machine->service->cluster->causes.knows_relayed) {
+            course->guessing |= 1U << seat;
+        }
+    }
 }
 
 // Returns the leader's seat as a set, which is empty if there is no leader.
@@ -571,6 +576,7 @@ static void note_gap(struct course *course, unsigned seat, enum probe_kind kind,
 static void watch_gaps(struct course *course)
 {
     const struct layout *layout = &course->layout;
+    watch_guesses(course);
     unsigned judged = find_judged(course);
     unsigned leader = watch_leader(course);
     unsigned leaderless = find_leaderless(course, leader);
@@ -598,7 +604,7 @@ static void watch_gaps(struct course *course)
         for (enum probe_kind kind = 0; seats_have(layout->near, seat) && kind < PROBES_MEASURED;
              kind++) {
             unsigned seats = probe_kind_needs_leader(kind) ? judged & ~leaderless : judged;
-            if (seats_have(seats, seat) && !follows_guessed_causes(course, seat) &&
+            if (seats_have(seats & ~course->guessing, seat) &&
                 (!probe_kind_listens(kind) || seats_have(seats, listener_of(layout, seat)))) {
                 note_gap(course, seat, kind, hardship);
             } else {

@@ -438,8 +438,11 @@ void network_cut(struct connection *connection)
     for (unsigned i = 0; i < 2; i++) {
         struct stream *stream = &connection->streams[i];
         size_t under_way = stream_waiting(stream) - stream->arrived;
-        stream->arrived += (size_t)random_below(connection->network->random, under_way + 1);
-        path_of(stream)->cut_at = connection->network->schedule->now;
+        size_t delivered = (size_t)random_below(connection->network->random, under_way + 1);
+        stream->arrived += delivered;
+        if (delivered > 0) {
+            path_of(stream)->cut_at = connection->network->schedule->now;
+        }
         stream->has_ended = true;
         drop(stream);
         tell(connection->ends[1 - i]);
