@@ -50,6 +50,7 @@ replication_sources = files(
   'series_sealing.c',
   'series_status.c',
   'series_view.c',
+  'slow_lines.c',
   'sources.c',
   'spread.c',
   'starting.c',

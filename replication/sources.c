@@ -469,24 +469,6 @@ static bool should_return_to(const struct replica *replica, const struct source 
            is_eligible(replica, direct, source->actor, held);
 }
 
-bool replica_fetches_slowly(const struct replica *replica)
-{
-    return replica->sources.bulk_count > 0;
-}
-
-// A member without a link to this node cannot say so itself.
-bool replica_sees_slow_line(const struct replica *replica)
-{
-    const uint32_t flags =
-        NOTE_FETCHES_SLOWLY | (replica->fitness.indirect.count > 0 ? NOTE_FEEDS_SLOW_LINE : 0);
-    for (uint32_t i = 0; i < replica->links_count; i++) {
-        if (replica->links[i].note_flags & flags) {
-            return true;
-        }
-    }
-    return replica_fetches_slowly(replica);
-}
-
 // One frame can take seconds.
 void sources_in_transit(struct replica *replica, link_id link)
 {

@@ -195,3 +195,13 @@ void voting_watch_start(struct voting_watch *watch, const struct machine *machin
                         machine->index, (unsigned long long)vote->ballot.round);
     }
 }
+
+bool voting_watch_has_moved_up(const struct machine *machine, struct instant since, int ms)
+{
+    struct instant now = machine->world->schedule.now;
+    if (!machine->is_up || instant_reached(instant_add(since, duration_ms(3 * ms)), now)) {
+        return false;
+    }
+    struct instant verdict_at = machine->world->voting.verdict_at[machine->index];
+    return !instant_reached(instant_add(verdict_at, duration_ms(ms)), now);
+}

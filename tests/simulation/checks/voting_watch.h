@@ -65,3 +65,7 @@ void voting_watch_lose_disk(struct voting_watch *watch, unsigned machine);
 uint64_t voting_watch_incarnation(const struct machine *machine);
 // Checks that a voter that has started still knows the ballots that it has voted for.
 void voting_watch_start(struct voting_watch *watch, const struct machine *machine);
+
+// Requests move up with each verdict that their node gets or passes to its client, which starts
+// their time again. Only a few can be ahead of one.
+bool voting_watch_has_moved_up(const struct machine *machine, struct instant since, int ms);

@@ -623,18 +623,6 @@ static const struct plain_client_ops OPS = {.take = on_reply, .closed = on_close
 
 // --- Life --------------------------------------------------------------------------------------
 
-// Requests move up with each verdict that their node gets or passes to its client, which starts
-// their time again. Only a few can be ahead of one.
-static bool has_moved_up(const struct machine *machine, struct instant since, int ms)
-{
-    struct instant now = machine->world->schedule.now;
-    if (!machine->is_up || instant_reached(instant_add(since, duration_ms(3 * ms)), now)) {
-        return false;
-    }
-    struct instant verdict_at = machine->world->voting.verdict_at[machine->index];
-    return !instant_reached(instant_add(verdict_at, duration_ms(ms)), now);
-}
-
 // The nodes promise no time for plain produces and scans. Over HTTP, a scan holds up the others.
 static bool awaits_promised_answer(struct numbered_client *client)
 {
@@ -656,7 +644,7 @@ static void check_patience(struct numbered_client *client)
     ms = machine->is_up ? (int)node_timeout_ms(machine->node, ms) : ms;
     if (client->outstanding_count == 0 ||
         !instant_reached(instant_add(since, duration_ms(ms)), world->schedule.now) ||
-        has_moved_up(machine, since, ms)) {
+        voting_watch_has_moved_up(machine, since, ms)) {
         return;
     }
     bool is_undisturbed = machine->is_up && machine->life == client->client.life &&
