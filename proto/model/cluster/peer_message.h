@@ -117,7 +117,7 @@ enum peer_note_flag {
     NOTE_SENDS_LATE = 1 << 6,     // its new events wait behind a lasting backlog
     NOTE_FAR_BEHIND = 1 << 7,     // it has lacked the events of a majority for seconds
     NOTE_FETCHES_SLOWLY = 1 << 8, // a backlog is coming to it over a slow line
-    NOTE_FEEDS_SLOW_LINE = 1 << 9, // a member that pulls from it says that
+    NOTE_FEEDS_SLOW_LINE = 1 << 9, // it sends to a member that fetches slowly
 };
 
 struct peer_note {
@@ -138,7 +138,7 @@ struct peer_promises {
     uint32_t count;
 };
 
-// What is known of a member that is no event: gossip, it decides nothing but links, runs and waits.
+// Gossip about a member. It affects only links, runs and waits; events decide who is a member.
 struct member_note {
     struct uuid node;
     uint16_t actor;
