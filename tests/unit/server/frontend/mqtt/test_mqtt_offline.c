@@ -439,6 +439,40 @@ static char subscribe_beyond_clean_start(uint32_t clean_expiry_s, unsigned pause
     return topic;
 }
 
+// A node that stood still finds a client's abandoned attempts together with its last one.
+START_TEST(a_clean_start_discards_a_session_that_other_connections_resume_at_the_same_time)
+{
+    const uint32_t clean_expiry_s = _i % 2 * DAY_S;
+    struct client client = {.id = 'a', .expiry_s = DAY_S};
+    struct client rivals[] = {
+        {.id = 'a', .expiry_s = clean_expiry_s, .is_clean = true}, client, client};
+    const unsigned count = 2 + (unsigned)_i / 2 % 2;
+    struct iovec piece;
+    open_cluster(1);
+    ck_assert(!connect_to(&client, 0));
+    subscribe(&client, 'x');
+    drop(&client);
+    cluster.nodes[0].is_store_frozen = true;
+    for (unsigned i = 0; i < count; i++) {
+        begin_connect(&rivals[i], 0);
+        ck_assert(!await_output(&rivals[i], 100, &piece));
+    }
+    cluster.nodes[0].is_store_frozen = false;
+    cluster_pass_ms(&cluster, SETTLE_MS);
+    for (unsigned i = 0; i < count; i++) {
+        if (_i < 4) { // otherwise it leaves before its CONNACK
+            ck_assert(await_output(&rivals[i], SETTLE_MS, &piece));
+        }
+        drop(&rivals[i]);
+    }
+    ck_assert(!connect_to(&client, 0));
+    produce_to(0, "/x", 1, 1);
+    ck_assert(!await_output(&client, SETTLE_MS, &piece));
+    drop(&client);
+    keeper_cluster_close();
+}
+END_TEST
+
 // The ids cannot tell that this SUBSCRIBE came first.
 START_TEST(a_clean_start_spares_an_unknown_filter_that_may_be_later)
 {
@@ -622,6 +656,9 @@ int main(void)
     suite_add(suite, a_slow_member_does_not_hold_up_a_delayed_will);
     suite_add(suite, a_filter_from_after_a_clock_went_back_survives_the_old_session_beyond_a_cut);
     suite_add(suite, a_client_that_moves_waits_for_a_record_whose_cause_is_late);
+    suite_add_loop(suite,
+                   a_clean_start_discards_a_session_that_other_connections_resume_at_the_same_time,
+                   0, 8);
     suite_add(suite, a_clean_start_spares_an_unknown_filter_that_may_be_later);
     suite_add(suite, a_clean_start_discards_an_unknown_filter_that_is_clearly_older);
     suite_add(suite, after_a_cut_a_clean_subscriber_skips_only_surely_older_messages);
