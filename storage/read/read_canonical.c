@@ -7,6 +7,7 @@
 // canonical order above a vector is the same whoever asks.
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/base/limits.h"
 #include "proto/model/events/chunk_prefix.h"
@@ -42,6 +43,7 @@ struct canonical {
     struct buffer slices;  // of this step
     struct buffer encoded; // a whole chunk taken back out of a block
     uint32_t slices_events;
+    struct event_id last_sent;
     unsigned looked_at; // chunks in this step
     uint64_t work;      // of this step, see chunk_work
     bool has_reopened;  // in this step, which therefore must not end before it has made progress
@@ -391,13 +393,14 @@ static int canonical_emit_first(struct read *read, struct event_id bound)
         canonical->part->events_max -= (unsigned)__builtin_popcountll(positions);
         read->done = canonical->part->events_max == 0;
     }
+    uint64_t last = open->header.first + 63 - (unsigned)__builtin_clzll(positions);
+    canonical->last_sent = (struct event_id){.counter = last, .actor = open->header.actor};
     open->positions &= ~positions;
     if (open->positions == 0 && !read->done) {
         result = read_pass(read, &open->header);
         heap_remove_first(canonical);
         return result;
     }
-    uint64_t last = open->header.first + 63 - (unsigned)__builtin_clzll(positions);
     result = version_vector_raise(&read->lower, open->header.actor, last);
     if (open->positions == 0) {
         heap_remove_first(canonical);
@@ -441,6 +444,7 @@ static int chunk_passed_whole(struct read *read, const struct chunk_header *head
 {
     struct canonical *canonical = read->state;
     safe_search_note(&canonical->part->safe, header, header->count);
+    canonical->last_sent = (struct event_id){.counter = chunk_last(header), .actor = header->actor};
     if (canonical->part->events_max > 0) {
         canonical->part->events_max -= header->count;
         read->done = canonical->part->events_max == 0;
@@ -655,16 +659,18 @@ static int canonical_move(struct store *store, struct read *read)
 static int canonical_pass_all_strands(struct read *read)
 {
     const struct canonical *canonical = read->state;
-    uint64_t next = source_reached(canonical->source);
+    struct event_id next = {.counter = source_reached(canonical->source)};
     if (canonical->open_count > 0) {
-        uint64_t open = open_chunk_next(canonical->heap[0]).counter;
-        next = open < next ? open : next;
+        next.counter = MIN(next.counter, open_chunk_next(canonical->heap[0]).counter);
+    }
+    if (event_id_compare(canonical->last_sent, next) > 0) {
+        next = canonical->last_sent; // the source knows only where that event's chunk begins
     }
     int err = 0;
-    for (uint32_t i = 0; err == 0 && next > 1 && i < read->upper.count; i++) {
+    for (uint32_t i = 0; err == 0 && next.counter > 1 && i < read->upper.count; i++) {
         const struct version_entry *upper = &read->upper.entries[i];
         err = version_vector_raise(&read->lower, upper->actor,
-                                   upper->counter < next ? upper->counter : next - 1);
+                                   MIN(upper->counter, next.counter - (upper->actor > next.actor)));
     }
     return err;
 }

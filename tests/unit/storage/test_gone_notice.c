@@ -1,5 +1,7 @@
 // A read reports the removals and lost ranges that it would pass, before it passes them.
 
+#include <sys/param.h>
+
 #include "proto/model/cluster/member_event.h"
 #include "proto/model/numbered/trimmed.h"
 #include "proto/model/removal/gone_notice.h"
@@ -341,6 +343,46 @@ START_TEST(a_reader_is_not_told_of_what_it_has_accounted_for)
     fixture_open(&fixture);
     ck_assert_uint_eq(store_port_accounted_serial(fixture.port, &accounted), serial + 1);
     ck_assert_str_eq(report("/a", 0, 100, 0), "");
+    end();
+}
+END_TEST
+
+static void note_last(void *context, struct event_id id, uint64_t timestamp_ms,
+                      const struct event *event)
+{
+    (void)timestamp_ms;
+    (void)event;
+    *(struct event_id *)context = id;
+}
+
+// Otherwise the reader would be told of later removals below its last event.
+START_TEST(a_step_passes_all_strands_up_to_its_last_event)
+{
+    begin();
+    for (unsigned i = 0; i < 60; i++) {
+        fixture_replicate(&fixture, i % 2, 2);
+        fixture_produce(&fixture, 9);
+    }
+    remove_range("/other", 1, 1);
+    read_init(&step, READ_CANONICAL);
+    step.filter = _i ? fixture_filter("/kind0/*") : NULL;
+    step.view.mode = VIEW_REPORTS;
+    step.view.told_serial = gone_serial(fixture.store->gone);
+    step.bytes_max = 200;
+    ck_assert_int_eq(version_vector_copy(&step.upper, store_port_vector(fixture.port)), 0);
+    struct event_id last = {0};
+    while (!step.done) {
+        ck_assert_str_eq(next_report(), "");
+        if (step.block) {
+            block_visit(step.block, note_last, &last);
+        }
+        for (uint32_t i = 0; last.counter > 0 && i < step.upper.count; i++) {
+            const struct version_entry upper = step.upper.entries[i];
+            ck_assert_uint_ge(version_vector_get(&step.vector, upper.actor),
+                              MIN(upper.counter, last.counter - (upper.actor > last.actor)));
+        }
+    }
+    ck_assert_uint_gt(last.counter, 100);
     end();
 }
 END_TEST
@@ -721,6 +763,7 @@ int main(void)
     suite_add(suite, a_removal_after_a_seal_does_not_keep_other_removals_unaccounted);
     suite_add(suite, a_removal_in_the_own_tail_does_not_end_the_wait_for_others);
     suite_add(suite, a_removal_that_never_comes_does_not_end_the_wait_for_others);
+    suite_add_loop(suite, a_step_passes_all_strands_up_to_its_last_event, 0, 2);
     suite_add(suite, a_trim_is_certain_only_if_it_ends_at_a_known_event);
     suite_add_loop(suite, a_trim_is_not_certain_of_the_end_of_an_earlier_series, 0, 3);
     suite_add(suite, a_search_for_one_name_does_not_visit_the_new_removals_of_others);
