@@ -303,8 +303,8 @@ static void take_taken(struct lease_worker *worker, const struct reply_taken *ta
     struct sighting sighting = find_holder(worker, taken);
     bool is_repeated = worker->leased_count > 0 && is_same_holder(worker->sighting, sighting);
     if (taken->gone.names.length > 0) { // the group may have kept the notice for any time
-        group_notices_check(ledger,
-                            sighting.has_answered ? sighting.coordinator : COORDINATOR_UNKNOWN, 0,
+        bool is_sure = sighting.has_answered && taken->slices.length > 0; // only leases are sighted
+        group_notices_check(ledger, is_sure ? sighting.coordinator : COORDINATOR_UNKNOWN, 0,
                             &taken->gone);
     }
     if (taken->slices.length == 0) {
