@@ -1,10 +1,11 @@
-// Only messages are looked at, and a voter's record.
+// Only messages are looked at, a voter's record, and the time of a router's last answer.
 #include "tests/simulation/checks/voting_watch.h"
 
 #include "proto/model/events/chunk.h"
 #include "proto/wire/peer_wire.h"
 #include "replication/replica_state.h"
 #include "server/cluster/cluster_state.h"
+#include "server/numbered/router_state.h"
 #include "tests/simulation/faults/ambush.h"
 #include "tests/simulation/harness/machine.h"
 #include "tests/simulation/harness/memory.h"
@@ -203,5 +204,8 @@ bool voting_watch_has_moved_up(const struct machine *machine, struct instant sin
         return false;
     }
     struct instant verdict_at = machine->world->voting.verdict_at[machine->index];
-    return !instant_reached(instant_add(verdict_at, duration_ms(ms)), now);
+    // A verdict may also be for a timer, or for a client that has left.
+    struct instant passed_on_at = machine->service->cluster->router->answered_at;
+    return !instant_reached(instant_add(verdict_at, duration_ms(ms)), now) ||
+           !instant_reached(instant_add(passed_on_at, duration_ms(ms)), machine->service->now);
 }

@@ -601,9 +601,6 @@ static void on_reply(struct plain_client *plain, const struct reply *reply)
     operations_answer(&world->operations, index, world->schedule.now);
     take_answer(client, index, reply);
     const struct operation *operation = operation_at(client, index);
-    if (reply->kind == REPLY_NUMBERED && plain->machine < HOSTS_WITH_PATHS_MAX) {
-        world->voting.verdict_at[plain->machine] = world->schedule.now;
-    }
     if (world->is_traced) {
         struct reason text;
         operation_describe(&world->operations, index, &text);
