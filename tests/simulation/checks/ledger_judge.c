@@ -407,6 +407,13 @@ static bool is_of_earlier(const struct ledger *ledger, const struct ledger_deliv
                           generation->held_ns[delivery->coordinator] > delivery->attached_ns);
 }
 
+// A job for another node leaves its coordinator only when a majority has it on disk.
+static bool may_have_awaited_disks(const struct ledger *ledger,
+                                   const struct ledger_delivery *delivery)
+{
+    return ledger->world->has_slow_syncs && delivery->coordinator != delivery->machine;
+}
+
 // Whether the same group has handed the event out again since this delivery, which was slower.
 static bool is_outdated(const struct ledger *ledger, const struct ledger_delivery *delivery,
                         const struct ledger_item *item, uint64_t epoch)
@@ -420,6 +427,7 @@ static bool is_outdated(const struct ledger *ledger, const struct ledger_deliver
     }
     return (item->known_epoch == epoch || delivery->asked_ns <= seen->at_ns) &&
            (is_late(ledger, delivery, seen->at_ns + delivery->delay_ns) ||
+            (delivery->attempt < seen->attempt && may_have_awaited_disks(ledger, delivery)) ||
             network_is_backed_up(&ledger->world->network, delivery->coordinator, delivery->machine,
                                  seen->at_ns));
 }
