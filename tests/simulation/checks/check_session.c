@@ -92,11 +92,25 @@ void session_view_ask(struct session_view *view, unsigned filter)
     view->filters[filter].absent_ns = INT64_MAX;
 }
 
+static uint32_t find_sure_topics(const struct session_view *view)
+{
+    uint32_t topics = 0;
+    for (unsigned i = 0; i < DEVICE_FILTERS_COUNT; i++) {
+        const struct filter_view *filter = &view->filters[i];
+        topics |= filter->is_confirmed || filter->is_owed ? DEVICE_FILTERS[i].topics : 0;
+    }
+    return topics;
+}
+
 void session_view_subscribe(struct session_view *view, unsigned index, bool is_owed,
                             bool has_retained)
 {
     assert(index < DEVICE_FILTERS_COUNT);
     struct filter_view *filter = &view->filters[index];
+    if (view->has_strayed) {
+        // Earlier values may have come for a filter that a record from beyond a cut has removed.
+        view->followed &= ~DEVICE_FILTERS[index].topics | find_sure_topics(view);
+    }
     filter->is_confirmed = true;
     filter->has_retained |= has_retained;
     if (is_owed && !filter->is_owed) {
