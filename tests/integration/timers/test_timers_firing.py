@@ -440,7 +440,8 @@ def a_transaction_of_the_most_parts_may_alternate_between_events_and_timers(fold
     order = {"namespace": "/orders", "expect": "any", "events": [{"data": "x"}]}
     with Cluster(folder, 3) as cluster:
         nodes = leader_and_followers(cluster)
-        parts = transact(nodes[1], [order, timer_part("/a", "1ms", "x")] * 8192)["parts"]
+        wanted = [order, timer_part("/a", "1ms", "x")] * 8192
+        parts = transact_anywhere([nodes[1]], wanted, "k")["parts"]
         expect_fired(nodes[2], parts[1::2])
         orders = [event["id"] for event in nodes[2].events("-n", "/orders")]
         expect_equal(orders, [part["id"] for part in parts[::2]])
