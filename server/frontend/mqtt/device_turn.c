@@ -56,6 +56,17 @@ static atomic_uint *registrations_of(const struct device *device)
     return &device->broker->shared->registering[device->node.hash % MQTT_ENDING_BUCKETS];
 }
 
+static atomic_uint *ticket_of(const struct device *device)
+{
+    return &device->broker->shared->tickets[device->node.hash % MQTT_TICKET_BUCKETS];
+}
+
+static bool is_storing_first_record(const struct device *device)
+{
+    return device->state != DEVICE_DONE && event_id_is_none(device->records.connection) &&
+           (device->state == DEVICE_REGISTERING || device->publishing.open_count > 0);
+}
+
 // Tells a stopping node, the client's next connection and the recovery whether they should wait for
 // the device.
 static void publish_state(struct device *device)
@@ -75,6 +86,10 @@ static void publish_state(struct device *device)
     if (device->is_counted_as_registering != is_registering) {
         device->is_counted_as_registering = is_registering;
         atomic_fetch_add(registrations_of(device), is_registering ? 1u : -1u);
+    }
+    if (device->holds_ticket && !is_storing_first_record(device)) {
+        device->holds_ticket = false;
+        atomic_fetch_add(ticket_of(device), 1);
     }
 }
 
@@ -154,6 +169,38 @@ static void take_items(struct device *device)
     }
 }
 
+// Returns whether all records are held. A load would miss a first record that is being stored.
+static bool load_records(struct device *device)
+{
+    if (!mqtt_reader_is_open(&device->records.reader)) {
+        device->ticket = atomic_load(ticket_of(device));
+    }
+    if (device->ticket % 2 == 0) {
+        return records_load(device);
+    }
+    device_wake_at(
+        device, instant_add(service_now(device_service(device)), duration_ms(PREDECESSOR_LOOK_MS)));
+    return false;
+}
+
+// A node that has stood still finds a client's abandoned connections together with its last one.
+// They take turns, or one would resume the session that another discards.
+static void register_or_reload(struct device *device)
+{
+    const struct session_record *record = records_next_held(device, NULL);
+    while (record && record->expiry_s == 0) {
+        record = records_next_held(device, record);
+    }
+    device->holds_ticket = record && atomic_compare_exchange_strong(
+                                         ticket_of(device), &device->ticket, device->ticket + 1);
+    if (record && !device->holds_ticket) {
+        device->state = DEVICE_LOADING;
+        device_wake(device);
+    } else {
+        admission_register(device);
+    }
+}
+
 // A client often returns before the end of its previous connection is stored. It would then get its
 // last messages again, and a will would be published twice, or after a DISCONNECT.
 static void wait_for_predecessor(struct device *device)
@@ -161,7 +208,7 @@ static void wait_for_predecessor(struct device *device)
     const struct instant now = service_now(device_service(device));
     const struct instant latest = instant_add(device->waits_until, duration_ms(PREDECESSOR_MS_MAX));
     if (!admission_expects_ending(device)) {
-        admission_register(device);
+        register_or_reload(device);
     } else if (!instant_reached(device->waits_until, now)) {
         device_wake_at(device, device->waits_until);
     } else if (atomic_load(endings_of(device)) > 0 && !instant_reached(latest, now) &&
@@ -196,7 +243,7 @@ static void end_load(struct device *device)
     } else if (is_recovered(device)) {
         ending_recover(device);
     } else if (device->has_waited) {
-        admission_register(device);
+        register_or_reload(device);
     } else {
         device->state = DEVICE_WAITING;
         device->waits_until =
@@ -209,7 +256,7 @@ static void advance_opening(struct device *device)
     if (device->state == DEVICE_AWAITING && list_is_empty(&device->await_link)) {
         device->state = is_recovered(device) ? DEVICE_WAITING : DEVICE_LOADING;
     }
-    if (device->state == DEVICE_LOADING && (device->is_id_assigned || records_load(device))) {
+    if (device->state == DEVICE_LOADING && (device->is_id_assigned || load_records(device))) {
         end_load(device);
     }
     if (device->state == DEVICE_WAITING) {

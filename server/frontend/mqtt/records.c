@@ -73,20 +73,11 @@ const struct session_record *records_next_held(const struct device *device,
     return link == head ? NULL : &held_of(link)->record;
 }
 
-static bool has_missed_clean_start(struct event_id known, const struct session_record *record)
-{
-    return event_id_compare(record->clean_start, record->connection) == 0 &&
-           event_id_compare(record->clean_start, known) > 0;
-}
-
-// A deletion also ends the records of other nodes, so only another deletion replaces it. Nor does a
-// connection that has missed a clean start replace its record.
+// A deletion also ends the records of other nodes, so only another deletion replaces it.
 static bool replaces_held(const struct session_record *record, const struct session_record *other)
 {
     return record->id.actor == other->id.actor && record->id.counter >= other->id.counter &&
-           (record->state == RECORD_DELETED ||
-            (other->state != RECORD_DELETED &&
-             !has_missed_clean_start(record->clean_start, other)));
+           (record->state == RECORD_DELETED || other->state != RECORD_DELETED);
 }
 
 // Takes the record, which replaces an earlier one of its node. The list has the newest first.
@@ -375,36 +366,10 @@ static bool has_late_will(const struct device *device, const struct session_reco
             !version_vector_covers(&device->delivery.offline, record->id));
 }
 
-// Two connections of a node can register at once, so this one may have resumed a session that the
-// earlier one has discarded.
-static bool has_resumed_discarded(const struct device *device, const struct session_record *earlier)
-{
-    return device->has_session && earlier->id.actor == device->records.connection.actor &&
-           has_missed_clean_start(device->records.clean_start, earlier);
-}
-
-// An empty session ends, so that the next CONNACK tells the client to subscribe again.
-static void give_up_discarded(struct device *device)
-{
-    struct filter_set *set = &device->filters;
-    struct mqtt_filter *next = filter_set_next(set, NULL);
-    while (next) {
-        struct mqtt_filter *filter = next;
-        next = filter_set_next(set, filter);
-        if (version_vector_covers(&device->records.discarded, filter->dot)) {
-            filter_set_remove(set, filter);
-        }
-    }
-    device->expiry_s = set->table.count > 0 ? device->expiry_s : 0;
-    device_close(device, CODE_UNSPECIFIED,
-                 "another connection of this client has discarded the session: connect again");
-}
-
 static void follow_earlier(struct device *device, const struct session_record *record)
 {
     struct records *records = &device->records;
     bool is_own_node = record->id.actor == records->connection.actor;
-    bool is_discarded = has_resumed_discarded(device, record);
     if (is_own_node && event_id_compare(record->id, records->connection) > 0) {
         records->need = RECORD_NEEDED; // it has replaced the device's own record
     }
@@ -418,9 +383,7 @@ static void follow_earlier(struct device *device, const struct session_record *r
     if (!is_own_node || !device->has_subscribed) { // two connections of a node would mix their dots
         merge_late(device, record);
     }
-    if (is_discarded) {
-        give_up_discarded(device);
-    } else if (has_late_will(device, record)) {
+    if (has_late_will(device, record)) {
         device_close(device, CODE_UNSPECIFIED,
                      "the will of this client's previous connection was published late: connect "
                      "again");
@@ -484,9 +447,7 @@ void records_judge(struct device *device)
     for (const struct session_record *record = records_next_held(device, NULL); record;
          record = records_next_held(device, record)) {
         bool is_before = is_earlier(device, record);
-        if (is_before &&
-            (device->state == DEVICE_CONNECTED ||
-             (device->state == DEVICE_CLOSING && has_resumed_discarded(device, record)))) {
+        if (is_before && device->state == DEVICE_CONNECTED) {
             follow_earlier(device, record);
         } else if (!is_before && login_may_take_over(&record->login, &device->login)) {
             yield_to(device, record);

@@ -14,7 +14,7 @@ enum mqtt_openness {
     MQTT_OFF,
 };
 
-enum { MQTT_ENDING_BUCKETS = 1024, MQTT_CLAIMS_MAX = 256 };
+enum { MQTT_ENDING_BUCKETS = 1024, MQTT_TICKET_BUCKETS = 16384, MQTT_CLAIMS_MAX = 256 };
 
 // See claims.h.
 struct mqtt_claim {
@@ -30,6 +30,7 @@ struct mqtt_shared {
     struct mqtt_claim claims[MQTT_CLAIMS_MAX];
     atomic_uint ending[MQTT_ENDING_BUCKETS]; // the devices whose last record is due, by their key
     atomic_uint registering[MQTT_ENDING_BUCKETS]; // likewise, for their first record
+    atomic_uint tickets[MQTT_TICKET_BUCKETS]; // odd while a device resumes or discards a session
     atomic_uint first_mark; // the brokers of one run have consecutive marks; 0: not drawn yet
     atomic_uint brokers_count;
 };
