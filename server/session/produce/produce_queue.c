@@ -378,7 +378,7 @@ static enum passage settle_earlier_copy(struct queued_produce *queued)
 static enum passage pass_first(struct queued_produce *queued)
 {
     const struct session *session = queued->session;
-    if (queued->append && !instant_reached(session->refuses_until, session->service->now)) {
+    if (!instant_reached(session->refuses_until, session->service->now)) {
         return PASSAGE_OPEN; // to be refused now: it must not outwait the refusal before it
     }
     bool is_stopped = !queued->append && session->has_numbered_failed;

@@ -180,6 +180,31 @@ START_TEST(produce_that_times_out_on_after_stops_the_later_ones)
 }
 END_TEST
 
+// The numbered produce would wait for its parent until the second of refusals is over.
+START_TEST(numbered_produce_cannot_outwait_the_refusal_of_a_plain_repeat)
+{
+    routed_lead(1);
+    struct request request = {.kind = REQUEST_PRODUCE};
+    request.produce.events = routed_request(1).numbered.events;
+    request.produce.events_count = 1;
+    request.produce.tag.attempt = (struct lane_attempt){.first = 1, .number = 2};
+    request.produce.after.cursor = bytes_of("\x81\x09\x05", 3);
+    request.produce.after.timeout_ms = 50;
+    uint64_t repeat = routed_submit(0, request);
+    struct buffer events = {0};
+    request = request_with(&events, "/b", 0, (struct event_id){.counter = 1000, .actor = 1});
+    request.numbered.after.timeout_ms = 3000;
+    uint64_t numbered = routed_submit(0, request);
+    for (int ms = 0; ms < 4000; ms += 100) {
+        routed_pass_ms(100);
+    }
+    assert_error(repeat, WIRE_TIMEOUT);
+    assert_error(numbered, WIRE_NOT_MEMBER);
+    ck_assert_uint_eq(routed.submitted_count, 0);
+    buffer_deinit(&events);
+}
+END_TEST
+
 START_TEST(write_that_is_answered_without_its_head_precedes_later_produces)
 {
     const struct peer_message verdict = {.kind = PEER_JUDGED,
@@ -216,6 +241,7 @@ int main(void)
     tcase_add_loop_test(test_case, produce_waits_for_its_parent_and_holds_up_the_next, 0, 2);
     tcase_add_test(test_case, deep_pipeline_of_small_events_leaves_memory_for_other_connections);
     tcase_add_loop_test(test_case, produce_that_times_out_on_after_stops_the_later_ones, 0, 3);
+    tcase_add_test(test_case, numbered_produce_cannot_outwait_the_refusal_of_a_plain_repeat);
     tcase_add_test(test_case, write_that_is_answered_without_its_head_precedes_later_produces);
     suite_add_tcase(suite, test_case);
     return check_main(suite);
