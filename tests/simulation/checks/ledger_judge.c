@@ -409,9 +409,14 @@ static bool is_of_earlier(const struct ledger *ledger, const struct ledger_deliv
 
 // A job for another node leaves its coordinator only when a majority has it on disk.
 static bool may_have_awaited_disks(const struct ledger *ledger,
-                                   const struct ledger_delivery *delivery)
+                                   const struct ledger_delivery *delivery, int64_t since_ns)
 {
-    return ledger->world->has_slow_syncs && delivery->coordinator != delivery->machine;
+    const struct world *world = ledger->world;
+    bool is_slow = false;
+    for (unsigned i = 0; i < world->machines_count; i++) {
+        is_slow |= now_of(ledger) < since_ns + GRACE_NS + 2 * world->machines[i]->commit_ns;
+    }
+    return is_slow && delivery->coordinator != delivery->machine;
 }
 
 // Whether the same group has handed the event out again since this delivery, which was slower.
@@ -427,7 +432,8 @@ static bool is_outdated(const struct ledger *ledger, const struct ledger_deliver
     }
     return (item->known_epoch == epoch || delivery->asked_ns <= seen->at_ns) &&
            (is_late(ledger, delivery, seen->at_ns + delivery->delay_ns) ||
-            (delivery->attempt < seen->attempt && may_have_awaited_disks(ledger, delivery)) ||
+            (delivery->attempt < seen->attempt &&
+             may_have_awaited_disks(ledger, delivery, seen->at_ns)) ||
             network_is_backed_up(&ledger->world->network, delivery->coordinator, delivery->machine,
                                  seen->at_ns));
 }
