@@ -152,7 +152,8 @@ struct device {
     bool is_counted_as_ending;
     bool is_counted_as_registering;
     bool holds_ticket;
-    unsigned ticket;           // of its bucket, when the load began
+    uint_fast64_t ticket; // of its bucket, when the load began
+    uint32_t reloads_count;
     struct event_id recovered; // the record that the recovery has made it for; usually none
 
     size_t budget_bytes[BUDGET_KINDS_COUNT]; // its part of the broker's

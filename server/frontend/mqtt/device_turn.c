@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "proto/base/hash.h"
 #include "server/frontend/mqtt/admission.h"
@@ -22,6 +23,7 @@ enum {
     PREDECESSOR_MS = 300,  // for an ending at another node, which may wait for a patient produce
     PREDECESSOR_MS_MAX = 10000,
     PREDECESSOR_LOOK_MS = 20,
+    RELOADS_MAX = 32,
 };
 
 struct device *device_new(struct broker *broker)
@@ -56,14 +58,16 @@ static atomic_uint *registrations_of(const struct device *device)
     return &device->broker->shared->registering[device->node.hash % MQTT_ENDING_BUCKETS];
 }
 
-static atomic_uint *ticket_of(const struct device *device)
+static atomic_uint_fast64_t *ticket_of(const struct device *device)
 {
     return &device->broker->shared->tickets[device->node.hash % MQTT_TICKET_BUCKETS];
 }
 
-static bool is_storing_first_record(const struct device *device)
+// A casual client has its CONNACK already, and may not read it.
+static bool needs_ticket(const struct device *device)
 {
-    return device->state != DEVICE_DONE && event_id_is_none(device->records.connection) &&
+    return !device->is_casual && device->state != DEVICE_DONE &&
+           event_id_is_none(device->records.connection) &&
            (device->state == DEVICE_REGISTERING || device->publishing.open_count > 0);
 }
 
@@ -87,9 +91,10 @@ static void publish_state(struct device *device)
         device->is_counted_as_registering = is_registering;
         atomic_fetch_add(registrations_of(device), is_registering ? 1u : -1u);
     }
-    if (device->holds_ticket && !is_storing_first_record(device)) {
+    if (device->holds_ticket && !needs_ticket(device)) {
         device->holds_ticket = false;
-        atomic_fetch_add(ticket_of(device), 1);
+        atomic_store(ticket_of(device),
+                     MAX(device->ticket, device->records.connection.counter * 2));
     }
 }
 
@@ -169,17 +174,19 @@ static void take_items(struct device *device)
     }
 }
 
-// Returns whether all records are held. A load would miss a first record that is being stored.
+// Returns whether all records are held. A load waits for the record of the ticket's last holder.
 static bool load_records(struct device *device)
 {
-    if (!mqtt_reader_is_open(&device->records.reader)) {
-        device->ticket = atomic_load(ticket_of(device));
-    }
-    if (device->ticket % 2 == 0) {
+    const struct service *service = device_service(device);
+    if (mqtt_reader_is_open(&device->records.reader)) {
         return records_load(device);
     }
-    device_wake_at(
-        device, instant_add(service_now(device_service(device)), duration_ms(PREDECESSOR_LOOK_MS)));
+    device->ticket = atomic_load(ticket_of(device));
+    if (device->ticket % 2 == 0 &&
+        device->ticket / 2 <= version_vector_highest(service_served(service))) {
+        return records_load(device);
+    }
+    device_wake_at(device, instant_add(service_now(service), duration_ms(PREDECESSOR_LOOK_MS)));
     return false;
 }
 
@@ -193,11 +200,15 @@ static void register_or_reload(struct device *device)
     }
     device->holds_ticket = record && atomic_compare_exchange_strong(
                                          ticket_of(device), &device->ticket, device->ticket + 1);
-    if (record && !device->holds_ticket) {
+    if (!record || device->holds_ticket) {
+        admission_register(device);
+    } else if (device->reloads_count++ < RELOADS_MAX) {
         device->state = DEVICE_LOADING;
         device_wake(device);
     } else {
-        admission_register(device);
+        device_close(device, CODE_BUSY,
+                     "too many connections are being opened: connect again later, and give each "
+                     "client its own id");
     }
 }
 

@@ -73,11 +73,20 @@ const struct session_record *records_next_held(const struct device *device,
     return link == head ? NULL : &held_of(link)->record;
 }
 
-// A deletion also ends the records of other nodes, so only another deletion replaces it.
+static bool precedes_clean_start(const struct session_record *record,
+                                 const struct session_record *other)
+{
+    return event_id_compare(other->clean_start, other->connection) == 0 &&
+           event_id_compare(record->connection, other->connection) < 0;
+}
+
+// A deletion also ends the records of other nodes, so only another deletion replaces it. A late
+// record of the connection before a clean start does not replace the record of that start.
 static bool replaces_held(const struct session_record *record, const struct session_record *other)
 {
     return record->id.actor == other->id.actor && record->id.counter >= other->id.counter &&
-           (record->state == RECORD_DELETED || other->state != RECORD_DELETED);
+           (record->state == RECORD_DELETED ||
+            (other->state != RECORD_DELETED && !precedes_clean_start(record, other)));
 }
 
 // Takes the record, which replaces an earlier one of its node. The list has the newest first.
@@ -129,6 +138,7 @@ bool records_load(struct device *device)
     if (mqtt_reader_is_done(&records->reader)) {
         mqtt_reader_close(&records->reader, device->session);
         if (!records->is_read_outdated || records->reads_count >= READS_MAX) {
+            records->reads_count = 0;
             return true;
         }
     }

@@ -30,7 +30,8 @@ struct mqtt_shared {
     struct mqtt_claim claims[MQTT_CLAIMS_MAX];
     atomic_uint ending[MQTT_ENDING_BUCKETS]; // the devices whose last record is due, by their key
     atomic_uint registering[MQTT_ENDING_BUCKETS]; // likewise, for their first record
-    atomic_uint tickets[MQTT_TICKET_BUCKETS]; // odd while a device resumes or discards a session
+    // Odd while a device resumes or discards a session, and then twice its first record's counter.
+    atomic_uint_fast64_t tickets[MQTT_TICKET_BUCKETS];
     atomic_uint first_mark; // the brokers of one run have consecutive marks; 0: not drawn yet
     atomic_uint brokers_count;
 };
