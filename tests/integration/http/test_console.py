@@ -505,12 +505,17 @@ def the_form_stores_an_event_once_if_its_answer_is_lost(folder):
         line.node_for = lambda request: cluster[
             2 if request.is_produce and all(each.status != 201 for each in line.attempts) else 1
         ]
-        produce_and_see("moved", LOST_ANSWER)  # the copy of the repeat meets the first node
+        moved = []
+        for number in range(5):  # Chromium sends a copy only if it has reused a connection
+            moved.append(f"moved {number}")
+            produce_and_see(moved[-1], LOST_ANSWER)  # the copy of the repeat meets the first node
+            if line.attempts[-1].tag == line.attempts[-2].tag:
+                break
         expect_equal(line.attempts[-1].tag, line.attempts[-2].tag, "the tag of Chromium's copy")
         produce("fourth", BAD_GATEWAY, refusal(520, "unsettled"))
         browser.wait_for(".form-error", "look before you try again")
         stored = [event["data"] for event in cluster[2].events("-n", "/a")]
-        wanted = ["first", "second", "third", "healthy", "resent", "moved", "fourth"]
+        wanted = ["first", "second", "third", "healthy", "resent", *moved, "fourth"]
         expect_equal(stored, wanted, "events")
         expect_equal(browser.errors, [], "exceptions and violations of the security policy")
 
